@@ -3,7 +3,7 @@ import type { Driver } from '../driver/driver.ts'
 import type { Clock } from '../driver/host.ts'
 import type { Member } from '../serf/members.ts'
 import type { WireSecurity } from '../wire/packet.ts'
-import type { OwnerFilter } from './key-owner.ts'
+import type { OwnerFilter } from './ownership/key-owner.ts'
 
 export const INTERNALS: unique symbol = Symbol.for('rollcall.internals')
 

@@ -2,7 +2,7 @@
 // text form of one line, which a failed run prints, a corpus file contains and `--replay` accepts.
 import { utf8 } from '../../src/base/bytes.ts'
 import { nodeCipher } from '../../src/node/cipher.ts'
-import { Keyring } from '../../src/wire/keyring.ts'
+import { Keyring } from '../../src/wire/layers/keyring.ts'
 import type { WireSecurity } from '../../src/wire/packet.ts'
 
 /** The combinations of label and encryption. */

@@ -1,0 +1,106 @@
+// The TCP part of a transport: accepts and dials connections.
+import net from 'node:net'
+import { TransportError } from '../../base/errors.ts'
+import { tracer } from '../../base/trace.ts'
+import type { StreamHandlers } from '../../driver/host.ts'
+import type { Address } from '../../wire/address.ts'
+import { bindError, isTemporary } from '../socket-errors.ts'
+import { addressOf } from './peer-address.ts'
+import { TcpStream } from './stream.ts'
+
+/** The maximum number of accepted connections at a time. Further connections are closed immediately, so that an
+ *  attacker cannot use up all file descriptors. Each WebSocket that another member passes on is a
+ *  connection. The driver allows far fewer that have not shown their key (`MAX_INBOUND_STREAMS`). */
+const MAX_ACCEPTED = 32_768
+/** The maximum number of new connections that wait until this process accepts them. In a join burst, many members
+ *  connect at once. */
+const BACKLOG = 511
+
+const trace = tracer('node:tcp')
+
+export interface ListenerHandlers {
+  /** A connection has been accepted. Its events follow in later turns. */
+  accepted(socket: net.Socket, peer: Address): void
+  /** The listener has failed permanently, and has closed itself. */
+  failed(error: Error): void
+}
+
+/** Binds TCP to `local`, exclusively. Port 0 selects any free port. Connections are rejected until `start` is called.
+ *  Rejects with a `TransportError` if the address cannot be bound. */
+export function listenTcp(local: Address, maxAccepted: number = MAX_ACCEPTED): Promise<TcpListener> {
+  return new Promise((resolve, reject) => {
+    // A peer can close its side after its request, and still wait for the reply.
+    const server = net.createServer({ allowHalfOpen: true })
+    server.maxConnections = maxAccepted
+    const fail = (cause: unknown): void => reject(bindError('TCP', local, cause))
+    server.once('error', fail)
+    const listening = { host: local.host, port: local.port, exclusive: true, ipv6Only: false, backlog: BACKLOG }
+    try {
+      server.listen(listening, () => {
+        server.off('error', fail)
+        resolve(new TcpListener(server))
+      })
+    } catch (cause) {
+      fail(cause) // the port is not valid
+    }
+  })
+}
+
+/** A bound listener, created by `listenTcp`. */
+export class TcpListener {
+  readonly port: number
+  readonly #server: net.Server
+  #handlers: ListenerHandlers | undefined
+  #closed: Promise<void> | undefined
+
+  constructor(server: net.Server) {
+    this.#server = server
+    this.port = (server.address() as net.AddressInfo).port
+    server.on('connection', (socket) => {
+      const peer = addressOf(socket.remoteAddress, socket.remotePort)
+      if (this.#handlers === undefined || peer === undefined) discard(socket)
+      else this.#handlers.accepted(socket, peer)
+    })
+    server.on('drop', (peer) => {
+      trace('rejected %s: %d connections are open', peer?.remoteAddress, server.maxConnections)
+    })
+    server.on('error', (error) => {
+      const handlers = this.#handlers
+      trace('accept: %s', error.message)
+      if (handlers === undefined || isTemporary(error)) return
+      void this.close()
+      handlers.failed(new TransportError(`TCP port ${this.port} failed: ${error.message}`, error))
+    })
+  }
+
+  /** Accepts connections from now on. */
+  start(handlers: ListenerHandlers): void {
+    this.#handlers = handlers
+  }
+
+  /** Accepts no more connections. Resolves when all accepted connections have closed. Idempotent. */
+  close(): Promise<void> {
+    this.#handlers = undefined
+    this.#closed ??= new Promise((resolve) => this.#server.close(() => resolve()))
+    return this.#closed
+  }
+}
+
+/** Opens a stream to `to`. Never throws: a failure is reported to `closed(error)` in a later turn. */
+export function dialTcp(to: Address, handlers: StreamHandlers, onClose: (stream: TcpStream) => void): TcpStream {
+  const socket = new net.Socket({ allowHalfOpen: true })
+  const stream = new TcpStream(socket, to, true, onClose)
+  stream.setHandlers(handlers)
+  try {
+    socket.connect({ host: to.host, port: to.port })
+  } catch (error) {
+    socket.destroy(error instanceof Error ? error : new Error(String(error)))
+  }
+  return stream
+}
+
+/** Closes a connection that was not passed to `accepted`, and ignores its errors. */
+function discard(socket: net.Socket): void {
+  socket.on('error', () => {})
+  socket.destroy()
+}

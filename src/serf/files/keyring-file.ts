@@ -1,0 +1,38 @@
+// The content of a keyring file: a JSON array of base64 keys, the first of which is primary (serf-behaviour §33).
+// Serf's agent reads and writes the same format. No error text contains a key.
+import { utf8 } from '../../base/bytes.ts'
+import { DecodeError, OptionsError } from '../../base/errors.ts'
+import { formatKey, Keyring, parseKey } from '../../wire/layers/keyring.ts'
+
+/** A larger keyring file is rejected. The limit is enough for two thousand keys of the maximum length. */
+export const MAX_KEYRING_FILE_BYTES = 102_400
+
+/** @throws DecodeError if the file is anything but a list of at least one valid key */
+export function parseKeyringFile(bytes: Uint8Array): Keyring {
+  const keys = parseList(bytes)
+  if (keys.length === 0) throw new DecodeError('it contains no keys')
+  try {
+    return new Keyring(keys.map((key, at) => parseKey(key, `the key at ${at}`)))
+  } catch (error) {
+    if (error instanceof OptionsError) throw new DecodeError(`${error.option}: ${error.limit}`)
+    throw error
+  }
+}
+
+export function formatKeyringFile(keys: readonly Uint8Array[]): Uint8Array {
+  return utf8(JSON.stringify(keys.map(formatKey), null, 2))
+}
+
+function parseList(bytes: Uint8Array): readonly string[] {
+  let list: unknown
+  try {
+    list = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  } catch {
+    // The error of the parser is dropped, because it quotes the text, which can contain keys.
+    throw new DecodeError('it is not valid JSON')
+  }
+  if (!Array.isArray(list) || list.some((key) => typeof key !== 'string')) {
+    throw new DecodeError('it is not a list of base64 keys')
+  }
+  return list
+}

@@ -1,0 +1,42 @@
+// The value of an option that sets a latency, such as `latencyMs`: checks it, and draws a random latency from it.
+// links.ts chooses the latency of each packet, and network.ts delivers the packet after this time.
+import { OptionsError } from '../../base/errors.ts'
+import type { Random } from '../../base/random.ts'
+
+/** A random latency, evenly distributed between two values. */
+export interface UniformLatency {
+  readonly minMs: number
+  readonly maxMs: number
+}
+
+/** Milliseconds in one direction: fixed, evenly distributed, or computed by a function. */
+export type Latency = number | UniformLatency | ((random: Random) => number)
+
+export function drawLatency(latency: Latency, random: Random): number {
+  if (typeof latency === 'number') return latency
+  if (typeof latency === 'function') return checkedMs('latencyMs', latency(random))
+  return latency.minMs + random.fraction() * (latency.maxMs - latency.minMs)
+}
+
+/** Returns the latency if it is valid. If the latency is a function, `drawLatency` checks its results.
+ *  @throws OptionsError */
+export function checkLatency(option: string, latency: Latency): Latency {
+  if (typeof latency === 'function') return latency
+  if (typeof latency === 'number') return checkedMs(option, latency)
+  if (typeof latency !== 'object' || latency === null) {
+    throw new OptionsError(option, latency, 'milliseconds, a range or a function')
+  }
+  checkedMs(`${option}.maxMs`, latency.maxMs, checkedMs(`${option}.minMs`, latency.minMs))
+  return latency
+}
+
+/** Describes a latency for the transcript. */
+export function latencyInWords(latency: Latency): string {
+  if (typeof latency === 'number') return `${latency} ms`
+  return typeof latency === 'function' ? 'computed by a function' : `${latency.minMs} to ${latency.maxMs} ms`
+}
+
+function checkedMs(option: string, ms: number, atLeast = 0): number {
+  if (typeof ms === 'number' && ms >= atLeast && ms < Number.POSITIVE_INFINITY) return ms
+  throw new OptionsError(option, ms, `finite, ${atLeast} ms or more`)
+}

@@ -1,0 +1,203 @@
+// The links between machines: latency, loss, duplicates, reordering, cuts and rules. When a packet or a piece of a TCP
+// stream is sent, the link decides whether and when it arrives. Data that was sent before a cut therefore still
+// arrives. Streams retransmit lost data, as real TCP does, so a loss or a short cut only delays the data. Duplicates,
+// reordering and the size limit do not apply to streams.
+import { checkKeys, checkObject } from '../../base/check.ts'
+import { OptionsError } from '../../base/errors.ts'
+import type { Random } from '../../base/random.ts'
+import { checkLatency, drawLatency, type Latency, latencyInWords } from './latency-option.ts'
+
+/** The properties of a link in one direction. */
+export interface LinkOptions {
+  /** Default: 0.2 to 1 ms. Each packet has its own latency and can overtake others. Streams stay in order. */
+  readonly latencyMs?: Latency
+  /** Share of packets that are lost, 0 to 1. Default 0. In a stream, a loss only delays the data, because TCP
+   *  retransmits it. */
+  readonly lossRatio?: number
+  /** Share of packets that arrive twice, 0 to 1. Default 0. Each copy has its own latency. */
+  readonly duplicateRatio?: number
+  /** Share of packets that are delayed by `reorderMs`, 0 to 1. Later packets can then overtake them. Default 0. */
+  readonly reorderRatio?: number
+  /** The additional latency of the packets that `reorderRatio` selects. Default 10 ms. */
+  readonly reorderMs?: Latency
+  /** The maximum size of a packet. Larger packets are lost, as in networks that drop fragments. 1 to 65,507; the
+   *  default is 65,507, the limit of UDP. */
+  readonly maxPacketBytes?: number
+}
+
+/** A packet or a piece of a TCP stream that is being sent. */
+export interface Transmission {
+  readonly from: string
+  readonly to: string
+  readonly carries: 'packet' | 'stream'
+  readonly bytes: number
+}
+
+/** The decision of a rule. If one of several rules returns `drop`, the transmission is dropped. Delays are added to the
+ *  latency of the link. */
+export type LinkDecision = 'pass' | 'drop' | { readonly delayMs: number }
+
+/** Decides whether a transmission between two machines is dropped or delayed. For random decisions, the rule must use
+ *  `random`, so that a run can be replayed. */
+export type Rule = (transmission: Transmission, random: Random) => LinkDecision
+
+/** Why a link drops a transmission: the link is cut, a rule has returned `drop`, the data was lost at random, or the
+ *  packet is too large. */
+export type LinkDrop = 'cut' | 'rule' | 'loss' | 'too-big'
+
+/** `all` cuts UDP and TCP, `packets` only UDP. */
+export type CutKind = 'all' | 'packets'
+
+/** The largest payload of a UDP packet. */
+export const MAX_UDP_BYTES = 65_507
+const LOOPBACK_MS = 0.02
+
+type Link = Required<LinkOptions>
+
+const LAN: Link = {
+  latencyMs: { minMs: 0.2, maxMs: 1 },
+  lossRatio: 0,
+  duplicateRatio: 0,
+  reorderRatio: 0,
+  reorderMs: 10,
+  maxPacketBytes: MAX_UDP_BYTES,
+}
+
+export const LINK_OPTIONS: readonly (keyof LinkOptions)[] = Object.keys(LAN) as (keyof LinkOptions)[]
+
+/** All links of a network. A machine always reaches itself. */
+export class Links {
+  readonly #random: Random
+  #default: Link
+  readonly #ownOptions = new Map<string, Map<string, Link>>()
+  readonly #cuts = new Map<string, Map<string, CutKind>>()
+  readonly #rules = new Set<Rule>()
+
+  constructor(random: Random, options: LinkOptions = {}) {
+    this.#random = random
+    this.#default = resolve(options, LAN)
+  }
+
+  /** Sets properties of all links for which `set` was not called. Properties that are not given stay as they are.
+   *  @throws OptionsError */
+  setDefault(options: LinkOptions): void {
+    checkFields(options)
+    this.#default = resolve(options, this.#default)
+  }
+
+  /** Sets properties of the link from one machine to another, in this direction only. Properties that are not given
+   *  stay as they are.
+   *  @throws OptionsError */
+  set(from: string, to: string, options: LinkOptions): void {
+    checkFields(options)
+    put(this.#ownOptions, from, to, resolve(options, this.#linkBetween(from, to)))
+  }
+
+  /** Cuts the link from one machine to another, in this direction only. */
+  cut(from: string, to: string, kind: CutKind = 'all'): void {
+    put(this.#cuts, from, to, kind)
+  }
+
+  /** Ends cuts.
+   *  - Without names: all cuts.
+   *  - With one name: all cuts from and to that machine.
+   *  - With two names: the cut in this direction. */
+  heal(from?: string, to?: string): void {
+    if (from === undefined) {
+      this.#cuts.clear()
+    } else if (to === undefined) {
+      this.#cuts.delete(from)
+      for (const row of this.#cuts.values()) row.delete(from)
+    } else {
+      this.#cuts.get(from)?.delete(to)
+    }
+  }
+
+  /** Returns true if TCP works between two machines. TCP needs both directions. */
+  isConnected(one: string, other: string): boolean {
+    return this.#cuts.get(one)?.get(other) !== 'all' && this.#cuts.get(other)?.get(one) !== 'all'
+  }
+
+  /** Adds a rule. Returns a function that removes it. Rules are called in the order in which they were added. */
+  addRule(rule: Rule): () => void {
+    this.#rules.add(rule)
+    return () => this.#rules.delete(rule)
+  }
+
+  /** Returns the latency of a transmission in milliseconds, or why it is dropped. */
+  latencyOrDrop(from: string, to: string, carries: Transmission['carries'], bytes: number): number | LinkDrop {
+    if (from === to) return LOOPBACK_MS
+    if (this.#cuts.size > 0) {
+      const cut = this.#cuts.get(from)?.get(to)
+      if (cut === 'all' || (cut === 'packets' && carries === 'packet')) return 'cut'
+    }
+    const link = this.#linkBetween(from, to)
+    if (carries === 'packet' && bytes > link.maxPacketBytes) return 'too-big'
+    let ms = drawLatency(link.latencyMs, this.#random)
+    if (this.#rules.size > 0) {
+      const transmission: Transmission = { from, to, carries, bytes }
+      for (const rule of this.#rules) {
+        const decision = rule(transmission, this.#random)
+        if (decision === 'drop') return 'rule'
+        if (decision !== 'pass') ms += decision.delayMs
+      }
+    }
+    return link.lossRatio > 0 && this.#random.fraction() < link.lossRatio ? 'loss' : ms
+  }
+
+  /** Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered. */
+  reorderDelay(from: string, to: string): number {
+    const { reorderRatio, reorderMs } = this.#linkBetween(from, to)
+    const isReordered = from !== to && reorderRatio > 0 && this.#random.fraction() < reorderRatio
+    return isReordered ? drawLatency(reorderMs, this.#random) : 0
+  }
+
+  /** Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated. */
+  duplicateLatency(from: string, to: string): number | undefined {
+    const { duplicateRatio, latencyMs } = this.#linkBetween(from, to)
+    const isDuplicated = from !== to && duplicateRatio > 0 && this.#random.fraction() < duplicateRatio
+    return isDuplicated ? drawLatency(latencyMs, this.#random) : undefined
+  }
+
+  #linkBetween(from: string, to: string): Link {
+    return (this.#ownOptions.size > 0 ? this.#ownOptions.get(from)?.get(to) : undefined) ?? this.#default
+  }
+}
+
+/** Describes the given properties for the transcript. */
+export function linkInWords(options: LinkOptions): string {
+  const parts: string[] = []
+  if (options.latencyMs !== undefined) parts.push(`latency ${latencyInWords(options.latencyMs)}`)
+  if (options.lossRatio !== undefined) parts.push(`loses ${options.lossRatio}`)
+  if (options.duplicateRatio !== undefined) parts.push(`duplicates ${options.duplicateRatio}`)
+  if (options.reorderRatio !== undefined) parts.push(`reorders ${options.reorderRatio}`)
+  if (options.reorderMs !== undefined) parts.push(`reorders by ${latencyInWords(options.reorderMs)}`)
+  if (options.maxPacketBytes !== undefined) parts.push(`at most ${options.maxPacketBytes} B`)
+  return parts.join(', ')
+}
+
+function checkFields(options: LinkOptions): void {
+  checkObject('options', options)
+  checkKeys(options, LINK_OPTIONS)
+}
+
+/** Returns `base` with the properties that are given. */
+function resolve(options: LinkOptions, base: Link): Link {
+  const link = Object.fromEntries(LINK_OPTIONS.map((name) => [name, options[name] ?? base[name]])) as unknown as Link
+  checkLatency('latencyMs', link.latencyMs)
+  checkLatency('reorderMs', link.reorderMs)
+  for (const option of ['lossRatio', 'duplicateRatio', 'reorderRatio'] as const) {
+    const ratio = link[option]
+    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError(option, ratio, 'from 0 to 1')
+  }
+  const { maxPacketBytes } = link
+  if (!Number.isInteger(maxPacketBytes) || maxPacketBytes < 1 || maxPacketBytes > MAX_UDP_BYTES)
+    throw new OptionsError('maxPacketBytes', maxPacketBytes, `a whole number from 1 to ${MAX_UDP_BYTES}`)
+  return link
+}
+
+function put<Value>(table: Map<string, Map<string, Value>>, from: string, to: string, value: Value): void {
+  const row = table.get(from)
+  if (row === undefined) table.set(from, new Map([[to, value]]))
+  else row.set(to, value)
+}

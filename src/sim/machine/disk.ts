@@ -1,0 +1,123 @@
+// A simulated disk. It can fail in several ways. Operations complete at once, unless the disk is stuck. A disk belongs
+// to a machine, and keeps its files when a process ends.
+import { copyOf } from '../../base/bytes.ts'
+import { OptionsError } from '../../base/errors.ts'
+import type { Storage } from '../../driver/host.ts'
+
+/** A fault of a disk.
+ *  - `full`: writes fail if they are longer than the free space.
+ *  - `read-only`: nothing can be written.
+ *  - `sync`: files cannot be synced, so none can be replaced.
+ *  - `stuck`: no operation completes until the fault ends. */
+export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
+
+/** A process that uses the disk. */
+export interface Process {
+  /** True after the process has ended. Its pending disk operations then never complete. */
+  readonly hasEnded: boolean
+}
+
+const DISK_FAULTS: Readonly<Record<DiskFault, string>> = {
+  full: 'disk is full',
+  'read-only': 'disk is read-only',
+  sync: 'disk fails to sync',
+  stuck: 'disk is stuck',
+}
+
+export class SimDisk implements Storage {
+  readonly #files = new Map<string, Uint8Array>()
+  /** The free space while the fault is `full`. */
+  roomBytes = 0
+  /** For each fault, the number of operations that have failed or waited because of it. */
+  readonly effects: Record<DiskFault, number> = { full: 0, 'read-only': 0, sync: 0, stuck: 0 }
+  /** Is called with a description when a fault begins or ends, and when the disk is erased. */
+  onChange: ((description: string, isFault: boolean) => void) | undefined
+  #fault: DiskFault | undefined
+  #waitingOperations: (() => void)[] = []
+
+  /** The current fault. To end the fault, set this to `undefined`. Waiting operations then continue. */
+  get fault(): DiskFault | undefined {
+    return this.#fault
+  }
+
+  set fault(fault: DiskFault | undefined) {
+    if (fault !== this.#fault)
+      this.onChange?.(fault === undefined ? 'disk works again' : DISK_FAULTS[fault], fault !== undefined)
+    this.#fault = fault
+    if (fault === 'stuck') return
+    for (const resume of this.#waitingOperations.splice(0)) resume()
+  }
+
+  /** Begins the fault `full`, with `roomBytes` of free space. This fault replaces the current one. */
+  fill(roomBytes = 0): void {
+    if (!(roomBytes >= 0)) throw new OptionsError('roomBytes', roomBytes, '0 or more')
+    this.fault = 'full'
+    this.roomBytes = roomBytes
+  }
+
+  /** Deletes all files and ends the fault. */
+  erase(): void {
+    this.fault = undefined
+    this.#files.clear()
+    this.onChange?.('disk is lost, and an empty one in its place', true)
+  }
+
+  content(path: string): Uint8Array | undefined {
+    return this.#files.get(path)
+  }
+
+  put(path: string, bytes: Uint8Array): void {
+    this.#files.set(path, copyOf(bytes))
+  }
+
+  remove(path: string): void {
+    this.#files.delete(path)
+  }
+
+  /** Returns the storage of one process. Operations that have not completed when the process ends never complete. */
+  mount(process: Process): Storage {
+    const ifRunning = async <Value>(work: () => Promise<Value>): Promise<Value> => {
+      await this.#waitWhileStuck()
+      if (process.hasEnded) await new Promise(() => {})
+      return work()
+    }
+    return {
+      readFile: (path, maxBytes) => ifRunning(() => this.readFile(path, maxBytes)),
+      replaceFile: (path, bytes) => ifRunning(() => this.replaceFile(path, bytes)),
+      realPath: (path) => ifRunning(() => this.realPath(path)),
+    }
+  }
+
+  async readFile(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
+    await this.#waitWhileStuck()
+    const bytes = this.content(path)
+    if (bytes !== undefined && bytes.length > maxBytes) throw new Error(`${path} has more than ${maxBytes} bytes`)
+    return bytes && copyOf(bytes)
+  }
+
+  async replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+    await this.#waitWhileStuck()
+    if (this.#fault === 'read-only') throw this.#fail('read-only', 'EROFS', 'read-only file system')
+    if (this.#fault === 'full' && bytes.length > this.roomBytes) {
+      throw this.#fail('full', 'ENOSPC', 'no space left on device')
+    }
+    if (this.#fault === 'sync') throw this.#fail('sync', 'EIO', 'i/o error')
+    this.put(path, bytes)
+  }
+
+  /** There are no links, so each path is the real path. */
+  async realPath(path: string): Promise<string> {
+    await this.#waitWhileStuck()
+    return path
+  }
+
+  #fail(fault: DiskFault, code: string, message: string): Error {
+    this.effects[fault]++
+    return Object.assign(new Error(`${code}: ${message}`), { code })
+  }
+
+  async #waitWhileStuck(): Promise<void> {
+    if (this.#fault === 'stuck') this.effects.stuck++
+    while (this.#fault === 'stuck') await new Promise<void>((resume) => this.#waitingOperations.push(resume))
+  }
+}

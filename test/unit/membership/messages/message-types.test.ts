@@ -1,0 +1,50 @@
+// `new Membership<Messages>()` checks names and payloads when the program is compiled. `npm run check` fails if one of the
+// lines below `@ts-expect-error` compiles.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Membership } from '../../../../src/index.ts'
+
+interface User {
+  readonly name: string
+}
+interface Messages {
+  user(id: number): User
+  ping(): number
+  changed(key: string): void
+}
+
+async function typed(cluster: Membership<Messages>): Promise<void> {
+  const user: User = await cluster.send('web-2', 'user', 42, { timeoutMs: 100 })
+  const [first] = await cluster.sendToAll('ping')
+  const response: number | undefined = first?.response
+  void [user, response]
+  cluster.onMessage('user', async (id, { from }) => ({ name: id.toFixed() + from }))
+  cluster.onEvent('changed', (key) => key.trim())
+  void cluster.sendEvent('changed', 'user:42', { coalesce: false })
+  // @ts-expect-error a wrong name
+  void cluster.send('web-2', 'users', 42)
+  // @ts-expect-error a wrong payload
+  void cluster.send('web-2', 'user', '42')
+  // @ts-expect-error a missing payload
+  void cluster.sendToAll('user')
+  // @ts-expect-error a wrong response
+  cluster.onMessage('user', (id) => id)
+  // @ts-expect-error a wrong payload
+  void cluster.sendEvent('changed', 42)
+  // @ts-expect-error a wrong name
+  cluster.onEvent('change', () => {})
+}
+
+async function untyped(cluster: Membership): Promise<void> {
+  const count = await cluster.send<number>('web-2', 'count', { any: 'payload' })
+  count.toFixed()
+  cluster.onMessage('count', ({ any }) => any)
+  cluster.onEvent('changed', (key: string) => key.trim())
+  void cluster.sendToAll('count')
+  void cluster.sendEvent('changed')
+}
+
+test('a typed instance is an ordinary one', () => {
+  const cluster: Membership = new Membership<Messages>()
+  assert.deepEqual([cluster.size, typeof typed, typeof untyped], [0, 'function', 'function'])
+})

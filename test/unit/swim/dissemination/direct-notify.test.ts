@@ -1,0 +1,200 @@
+// Messages to a member that has missed a suspicion of itself, or a refutation of this member.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { WireState } from '../../../../src/wire/types.ts'
+import { alive, at, Bench, bench, dead, left, Mesh, metaOf, ping, pushPull, row, suspect } from '../support.ts'
+
+describe('serf-behaviour §4 hardening: a member that does not know that it is suspect, dead or left', () => {
+  it('gets a suspect message when it sends a stale alive message', () => {
+    for (const message of [suspect('m2', 5), dead('m2', 5), left('m2', 5)]) {
+      const made = bench()
+      made.receive(alive('m2', 5), message)
+      made.drain()
+      made.receive(alive('m2', 1))
+      const [sent, ...others] = made.packets()
+      assert.deepEqual(others, [])
+      assert.deepEqual(sent?.messages, [suspect('m2', 5, 'm1')])
+      assert.equal(sent?.to.key, '10.0.0.2:7946')
+      assert.equal(made.swim.queued, 0)
+    }
+  })
+
+  it('is notified at most once per probe interval, and not while it is alive', () => {
+    const made = bench()
+    made.receive(dead('m2', 5), dead('m3', 5))
+    made.drain()
+    made.receive(alive('m2', 1), alive('m2', 1), alive('m3', 1), alive('m4', 1))
+    assert.deepEqual(
+      made.packets().map(({ to }) => to.key),
+      ['10.0.0.2:7946', '10.0.0.3:7946'],
+    )
+    made.now = 999
+    made.receive(alive('m2', 1))
+    assert.deepEqual(made.packets(), [])
+    made.now = 1000
+    made.receive(alive('m2', 1))
+    assert.equal(made.packets().length, 1)
+  })
+
+  it('at most 64 members are notified per probe interval, the others later', () => {
+    const made = new Bench({ probeIntervalMs: 1000 })
+    const names = Array.from({ length: 200 }, (_, index) => `m${index + 2}`)
+    for (const name of names) made.receive(alive(name, 5), left(name, 5))
+    made.outbox.take()
+    const receiveStale = (): void =>
+      made.swim.receiveRequest(1, pushPull(names.map((name) => row(name, WireState.alive, 1))), at(2))
+    const notified = (): string[] => made.packets().map(({ to }) => to.key)
+    const refuted = new Set<string>()
+    for (let round = 0; round < 4; round++) {
+      made.now = 1000 * round
+      receiveStale()
+      const addresses = notified()
+      assert.equal(addresses.length, round < 3 ? 64 : 200 - 3 * 64)
+      receiveStale()
+      made.receive(alive(names[199] as string, 1))
+      made.now += 999
+      receiveStale()
+      assert.deepEqual(notified(), [], 'no more in this interval')
+      // The notified members refute, so that the others get their turn.
+      for (const name of names) {
+        const member = made.swim.members.get(name)
+        if (!addresses.includes(member?.address.key ?? '') || refuted.has(name)) continue
+        refuted.add(name)
+        made.receive(alive(name, 6))
+      }
+      made.outbox.take()
+    }
+    assert.equal(refuted.size, 200)
+  })
+
+  it('a member that was dead at incarnation 100 and restarts at 1 rejoins without a push/pull', () => {
+    const mesh = new Mesh()
+    const peer = mesh.add('m2', { pushPullIntervalMs: 0 })
+    peer.receive(alive('m1', 100))
+    peer.drain()
+    peer.receive(dead('m1', 100))
+    const restarted = mesh.add('m1', { pushPullIntervalMs: 0 })
+    restarted.receive(alive('m2', 1))
+    mesh.run(3000)
+    assert.equal(peer.status('m1'), 'alive')
+    assert.ok((peer.incarnation('m1') as number) > 100)
+  })
+})
+
+describe('a member that has missed a refutation of this member', () => {
+  /** `m1` has refuted incarnation 1 with incarnation 2, and has transmitted the refutation. */
+  function afterRefutation(last = 5): Bench {
+    const made = bench(last)
+    made.receive(suspect('m1', 1))
+    made.drain()
+    assert.equal(made.incarnation('m1'), 2)
+    return made
+  }
+
+  it('gets the same refutation again, when it sends a stale suspect or dead message', () => {
+    for (const message of [suspect('m1', 1, 'm3'), dead('m1', 1, 'm3')]) {
+      for (const confirmDead of [true, false]) {
+        const made = bench(5, { confirmDead, meta: metaOf('tags') })
+        made.receive(suspect('m1', 1))
+        made.drain()
+        const health = made.swim.health
+        made.receiveFrom(at(3), message)
+        const [sent, ...others] = made.packets()
+        assert.deepEqual(others, [])
+        assert.deepEqual(sent?.messages, [alive('m1', 2, { meta: metaOf('tags') })])
+        assert.deepEqual([sent?.to.key, sent?.crc], [at(3).key, true])
+        assert.deepEqual([made.incarnation('m1'), made.swim.queued, made.swim.health], [2, 0, health])
+        assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
+      }
+    }
+  })
+
+  it('gets the refutation before the ack to its ping', () => {
+    const made = afterRefutation()
+    made.receiveFrom(at(3), ping('m1', 7), suspect('m1', 1, 'm3'))
+    const kinds = made.packets().map(({ to, messages }) => [to.key, messages.map(({ type }) => type)])
+    assert.deepEqual(kinds, [
+      [at(3).key, ['alive']],
+      [at(3).key, ['ack']],
+    ])
+  })
+
+  it('gets the refutation at most once per probe interval', () => {
+    const made = afterRefutation()
+    for (const from of ['m3', 'm3', 'm4', 'm3']) made.receiveFrom(at(Number(from[1])), suspect('m1', 1, from))
+    assert.deepEqual(
+      made.packets().map(({ to }) => to.key),
+      [at(3).key, at(4).key],
+    )
+    made.now = 999
+    made.receiveFrom(at(3), dead('m1', 1, 'm3'))
+    assert.deepEqual(made.packets(), [])
+    made.now = 1000
+    made.receiveFrom(at(3), dead('m1', 1, 'm3'))
+    assert.equal(made.packets().length, 1)
+  })
+
+  it('the limit of 64 members per probe interval applies to both cases together', () => {
+    const made = afterRefutation(100)
+    for (let number = 2; number <= 40; number++) made.receiveFrom(at(number), suspect('m1', 1, `m${number}`))
+    assert.equal(made.packets().length, 39)
+    for (let number = 41; number <= 100; number++) made.receive(left(`m${number}`, 1), alive(`m${number}`, 1))
+    assert.equal(made.packets().length, 25)
+    made.receiveFrom(at(50), suspect('m1', 1, 'm50'))
+    assert.deepEqual(made.packets(), [])
+    made.now = 1000
+    made.receiveFrom(at(50), suspect('m1', 1, 'm50'))
+    assert.equal(made.packets().length, 1)
+  })
+
+  it('a suspicion that is not stale is refuted by gossip only, unless its author is considered dead', () => {
+    const made = afterRefutation()
+    made.receiveFrom(at(3), suspect('m1', 2, 'm3'))
+    assert.deepEqual([made.packets(), made.incarnation('m1'), made.swim.queued], [[], 3, 1])
+    made.receive(dead('m4', 1))
+    made.receiveFrom(at(4), suspect('m1', 3, 'm4'))
+    const [sent, ...others] = made.packets()
+    assert.deepEqual(others, [])
+    assert.deepEqual([sent?.to.key, sent?.messages], [at(4).key, [alive('m1', 4)]])
+  })
+
+  it('the refutation is sent only if the packet comes from the member that suspects this member', () => {
+    const made = afterRefutation()
+    made.receive(suspect('m1', 1, 'm3'))
+    made.receiveFrom(at(4), suspect('m1', 1, 'm3'), dead('m1', 1, 'm3'))
+    made.receiveFrom(at(3, 4000), suspect('m1', 1, 'm3'))
+    made.receiveFrom(at(99), suspect('m1', 1, 'm99'))
+    made.receiveFrom(at(1), suspect('m1', 1, 'm1'), dead('m1', 1, 'm1'))
+    made.receiveFrom(at(3), suspect('m2', 0, 'm3'))
+    assert.deepEqual(made.packets(), [])
+  })
+
+  it('stale records in a push/pull cause no further packet', () => {
+    const made = afterRefutation()
+    made.swim.receiveRequest(1, pushPull([row('m1', WireState.suspect, 1), row('m1', WireState.left, 1)]), at(3))
+    assert.deepEqual(made.packets(), [])
+  })
+
+  it('a leaving member sends no refutation', () => {
+    const made = afterRefutation()
+    made.swim.leave(made.done(1))
+    made.drain()
+    made.receiveFrom(at(3), suspect('m1', 1, 'm3'), dead('m1', 1, 'm3'))
+    assert.deepEqual(made.packets(), [])
+  })
+
+  it('accepts the refutation that follows its next ping', () => {
+    const mesh = new Mesh()
+    const quiet = { pushPullIntervalMs: 0, gossipIntervalMs: 0 }
+    const [suspected, other] = [mesh.add('m1', quiet), mesh.add('m2', quiet)]
+    mesh.join('m2', 'm1')
+    mesh.run(5000)
+    for (const made of [suspected, other]) made.drain()
+    suspected.receive(suspect('m1', suspected.incarnation('m1') as number))
+    suspected.drain()
+    other.receive(suspect('m1', other.incarnation('m1') as number))
+    assert.equal(other.status('m1'), 'suspect')
+    mesh.run(7500)
+    assert.deepEqual([other.status('m1'), other.incarnation('m1')], ['alive', suspected.incarnation('m1')])
+  })
+})
