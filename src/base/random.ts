@@ -1,7 +1,7 @@
 // The random number generator of simulations and tests: xoshiro128** (Blackman and Vigna, "Scrambled Linear
 // Pseudorandom Number Generators", 2018). SplitMix32 derives its state from the seed, so that similar seeds give
 // unrelated numbers. An observer can predict these numbers. A real member therefore gets its random numbers from its
-// host (membership/membership.ts).
+// host (membership/start/host-random.ts).
 
 /** A random number generator. Two generators with the same seed return the same numbers. */
 export class Random {

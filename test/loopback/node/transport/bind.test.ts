@@ -17,7 +17,7 @@ function isBindError(protocol: string, key: string, code: string) {
   }
 }
 
-describe('node/transport.ts bind', () => {
+describe('node/transport/transport.ts bind', () => {
   it('port 0 selects one port for UDP and TCP', LIMIT, async () => {
     const transport = await bind(at('127.0.0.1'), handlers())
     const { port } = transport.local

@@ -6,7 +6,7 @@ import { Address, parseIp } from '../../../../src/wire/address.ts'
 const ipOf = (text: string): Uint8Array => parseIp(text) ?? assert.fail(text)
 const mapped = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 10, 0, 0, 1)
 
-describe('node/peer-address.ts', () => {
+describe('node/transport/peer-address.ts', () => {
   it('converts an IPv4-mapped address to 4 bytes', () => {
     assert.deepEqual(addressOf('::ffff:10.0.0.1', 7)?.ip, Uint8Array.of(10, 0, 0, 1))
     assert.deepEqual(addressOf('::ffff:a00:1', 7)?.ip, Uint8Array.of(10, 0, 0, 1))

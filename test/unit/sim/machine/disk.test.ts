@@ -11,7 +11,7 @@ function contentOf(disk: SimDisk): string | undefined {
   return bytes && textOf(bytes)
 }
 
-describe('sim/disk.ts', () => {
+describe('sim/machine/disk.ts', () => {
   it('readFile rejects a file that is too long', async () => {
     const disk = new SimDisk()
     assert.equal(await disk.readFile(PATH, 3), undefined)

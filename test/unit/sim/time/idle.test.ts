@@ -42,7 +42,7 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 100; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-describe('sim/idle.ts', () => {
+describe('sim/time/idle.ts', () => {
   it('promises that need virtual time reject with the correct code', async (test) => {
     const cluster = await startCluster(test)
     const member = cluster.member('a')
