@@ -1,0 +1,76 @@
+// Prints the figures under "Tuning" and "Why was a healthy member marked dead?" in docs/failure-detection.md, from
+// simulated clusters of ten members with 1% packet loss.
+//
+//   npm run bench bench/tuning.ts                   50 seeds for each row
+//   npm run bench -- bench/tuning.ts --seeds 10
+import { parseArgs } from 'node:util'
+import { Cluster, type SimMemberOptions } from '../src/sim/index.ts'
+
+const OPTIONS: readonly SimMemberOptions[] = [
+  {},
+  { probeIntervalMs: 500, probeTimeoutMs: 250 },
+  { suspicionMult: 8 },
+  { profile: 'wan' },
+]
+const PAUSES_MS = [1000, 2000, 4000, 6000, 10_000]
+const WAIT = { withinMs: 600_000, everyMs: 50 }
+
+const { values } = parseArgs({ options: { seeds: { type: 'string', default: '50' } } })
+const seeds = Array.from({ length: Number(values.seeds) }, (_, index) => index + 1)
+
+console.log('| a machine goes down, with options | dead after (median) | its job fails over after (median) |')
+console.log('| --- | --- | --- |')
+for (const options of OPTIONS) {
+  const deadMs: number[] = []
+  const failoverMs: number[] = []
+  for (const seed of seeds) {
+    const cluster = await started(seed, options)
+    const owner = cluster.member('m-1').owners('job')[0]!.name
+    const peers = cluster.names.filter((name) => name !== owner).map((name) => cluster.member(name))
+    const crashedAt = cluster.now
+    cluster.crash(owner, { how: 'unplugged' })
+    await cluster.until(() => peers.some((peer) => peer.isOwner('job')), WAIT)
+    failoverMs.push(cluster.now - crashedAt)
+    await cluster.until(() => cluster.allSee(owner, 'dead'), WAIT)
+    deadMs.push(cluster.now - crashedAt)
+    await cluster.close()
+  }
+  console.log(`| ${JSON.stringify(options)} | ${median(deadMs)} | ${median(failoverMs)} |`)
+}
+
+console.log(`\n| a member pauses for | suspected, of ${seeds.length} | declared dead | rejoined |`)
+console.log('| --- | --- | --- | --- |')
+for (const pauseMs of PAUSES_MS) {
+  let [suspected, dead, rejoined] = [0, 0, 0]
+  for (const seed of seeds) {
+    const cluster = await started(seed, {})
+    const seen = new Set<string>()
+    for (const name of cluster.names) {
+      cluster.member(name).on('members-changed', ({ events }) => {
+        for (const { type, member } of events) if (member.name === 'm-10') seen.add(type)
+      })
+    }
+    cluster.pause('m-10')
+    await cluster.run(pauseMs)
+    cluster.resume('m-10')
+    await cluster.run(30_000)
+    if (seen.has('member-suspect')) suspected++
+    if (seen.has('member-dead')) dead++
+    if (seen.has('member-dead') && cluster.allSee('m-10', 'alive')) rejoined++
+    await cluster.close()
+  }
+  console.log(`| ${pauseMs / 1000} s | ${suspected} | ${dead} | ${rejoined} |`)
+}
+
+/** Returns a cluster that has been running for a minute. */
+async function started(seed: number, options: SimMemberOptions): Promise<Cluster> {
+  const cluster = new Cluster({ seed, options, lossRatio: 0.01, transcript: 'off', keepsEvents: false })
+  await cluster.start(10)
+  await cluster.settle()
+  await cluster.run(60_000)
+  return cluster
+}
+
+function median(valuesMs: readonly number[]): string {
+  return `${(valuesMs.toSorted((left, right) => left - right)[valuesMs.length >> 1]! / 1000).toFixed(1)} s`
+}
