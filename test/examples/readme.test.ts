@@ -19,8 +19,12 @@ test('the first program prints what the README shows', { timeout: 300_000 }, asy
   const start = async () => {
     const child = spawn(process.execPath, ['peers.mjs'], { cwd })
     t.after(() => child.kill('SIGKILL'))
-    assert.equal(`${await once(child.stderr, 'data')}`, 'joined\n')
-    return child
+    // A slow machine can cause warnings first.
+    for await (const line of createInterface(child.stderr)) {
+      if (line === 'joined') return child
+      t.diagnostic(line)
+    }
+    assert.fail('the program exited before it joined')
   }
 
   const [first, second, third] = [await start(), await start(), await start()]
