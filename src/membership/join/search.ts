@@ -1,0 +1,106 @@
+// Decides when a new member stops looking for its cluster (docs/ownership.md#looking-for-others). Until then it owns no
+// keys and isn't ready, because a cluster that it can't reach may be running the same jobs.
+//
+//   it has a peer, and has synced with a member that isn't looking    it has joined that member's cluster
+//   it has a peer, and its last round allows a new cluster            they start a cluster together
+//   it's alone after 15 s, and its last round allows a new cluster    it starts a cluster by itself
+//   its seeds lead to no other process                                it doesn't look at all
+//
+// A peer alone proves nothing: two new pods with the same wrong secret key find each other too.
+// Differs (D-10): a member says in its push/pulls that it's still looking. Serf agents ignore that field.
+import type { Driver } from '../../driver/driver.ts'
+import type { Serf } from '../../serf/serf.ts'
+import type { SeedsRound } from './seeds.ts'
+
+/** How long a member that finds nobody keeps looking, at least. */
+const SEARCH_MS = 15_000
+/** How often a member that's looking asks one of its peers whether they have started a cluster. */
+const SYNC_MS = 500
+
+export interface SearchSetup {
+  readonly driver: Pick<Driver, 'command' | 'schedule' | 'now'>
+  readonly serf: Pick<Serf, 'hasPeers' | 'hasMetCluster'>
+  /** The other members in the snapshot: their names, by address. */
+  readonly knownPeers: ReadonlyMap<string, string>
+  /** Called when this member has found nobody, and starts a cluster by itself.
+   *  @param hasFailed whether a seed did not answer */
+  onAlone(hasFailed: boolean): void
+}
+
+export class Search {
+  readonly #setup: SearchSetup
+  #hasOtherSeeds = false
+  #hasSeenPeer = false
+  #mayStartCluster = false
+  #isOver = false
+  #endsAt: number | undefined
+
+  constructor(setup: SearchSetup) {
+    this.#setup = setup
+  }
+
+  get isLooking(): boolean {
+    const { knownPeers, serf } = this.#setup
+    if (this.#isOver || !(this.#hasOtherSeeds || knownPeers.size > 0)) return false
+    return !(this.#hasPeer && (serf.hasMetCluster || this.#mayStartCluster))
+  }
+
+  /** False if `join` has had no seeds, or if they lead only to this member. */
+  get hasOtherSeeds(): boolean {
+    return this.#hasOtherSeeds
+  }
+
+  get #hasPeer(): boolean {
+    return this.#hasSeenPeer || this.#setup.serf.hasPeers()
+  }
+
+  seedsAdded(): void {
+    // A member that's in a cluster already doesn't start looking again.
+    this.#isOver ||= this.#hasPeer && !this.isLooking
+    this.#hasOtherSeeds = true
+  }
+
+  seedsLeadNowhere(): void {
+    this.#hasOtherSeeds = false
+  }
+
+  memberJoined(): void {
+    if (this.#hasSeenPeer) return
+    this.#hasSeenPeer = true
+    if (this.isLooking) this.#syncLater()
+  }
+
+  roundStarted(): void {
+    if (this.isLooking) this.#endsAt ??= this.#setup.driver.now() + SEARCH_MS
+  }
+
+  roundEnded(round: SeedsRound): void {
+    if (!this.isLooking) return
+    const { driver, onAlone } = this.#setup
+    this.#mayStartCluster = whyKeepLooking(round) === undefined
+    if (!this.#mayStartCluster || this.#hasPeer || driver.now() < (this.#endsAt ?? 0)) return
+    this.#isOver = true
+    onAlone(round.failed.length > 0)
+  }
+
+  /** A peer that has stopped looking counts on this member to own keys, so this member has to find out soon. */
+  #syncLater(): void {
+    const { driver } = this.#setup
+    driver.schedule('search', SYNC_MS, () => {
+      if (!this.isLooking) return
+      driver.command((serf) => serf.swim.syncSooner(0))
+      this.#syncLater()
+    })
+  }
+}
+
+/** Returns why this round suggests that a cluster is running already, or `undefined` if a new one may start.
+ *  Source: Akka Cluster, where only a node that is among its own seed nodes forms a new cluster. */
+export function whyKeepLooking({ failed, includesSelf }: SeedsRound): string | undefined {
+  if (failed.some(({ reason }) => reason === 'rejected')) return 'a running seed rejects it'
+  // DNS can be down or stale, and an answer that lists this member is neither. A fixed list is all there is to know.
+  if (includesSelf || !failed.some(({ seed, reason }) => seed !== undefined || reason === 'unresolved'))
+    return undefined
+  const advice = "in Kubernetes, set publishNotReadyAddresses; elsewhere, add this member's address to the seeds"
+  return `DNS may be down or stale: no seed leads to its own address (${advice})`
+}
