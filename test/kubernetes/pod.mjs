@@ -1,0 +1,113 @@
+// Runs in each pod, inside the documented service. Adds jobs, tasks and rooms to it, and reports what they do to the
+// test by UDP. support/reports.ts describes the reports, and `PodOptions` in support/manifests.ts the options.
+import { randomUUID } from 'node:crypto'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { hostname } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { onePerKey } from 'rollcall/one-per-key'
+import { WebSocketServer } from 'ws'
+
+const options = JSON.parse(process.env.TEST_OPTIONS)
+const { reportTo, tickMs, jobs, tasks, isBroken = false, ignoresRole = false, closeMs = 0, taskStopMs = 0 } = options
+const sender = { pod: hostname(), instance: randomUUID() }
+const socket = createSocket('udp4').unref()
+
+// The service imports this file, so it waits too.
+if (options.startAt > Date.now()) await sleep(options.startAt - Date.now())
+
+export function instrument(cluster, server) {
+  report('start')
+  reportOutput(process.stdout, 'log')
+  reportOutput(process.stderr, 'warning')
+  for (const type of ['member-join', 'member-suspect', 'member-dead', 'member-left']) {
+    cluster.on(type, ({ member }) => report(type, { name: member.name }))
+  }
+  cluster.on('user-event', ({ name }) => report('user-event', { name }))
+  if (isBroken) cluster.setReady(false)
+  runJobs(cluster, server)
+  runTasks(cluster)
+  serve(cluster, server)
+}
+
+function report(type, details) {
+  socket.send(JSON.stringify({ at: Date.now(), ...sender, type, ...details }), reportTo.port, reportTo.host, () => {})
+}
+
+function reportOutput(stream, type) {
+  const write = stream.write.bind(stream)
+  stream.write = (text, ...rest) => {
+    report(type, { text: String(text).trim().slice(0, 1000) })
+    return write(text, ...rest)
+  }
+}
+
+/** Every job is due at every tick. All pods share one clock, so they agree on the ticks. */
+function runJobs(cluster, server) {
+  const filter = ignoresRole ? { tags: {} } : {}
+  let tick = Math.floor(Date.now() / tickMs)
+  const runDue = () => {
+    // Like a cron library, catches up on ticks if the timer was late.
+    while (tick < Math.floor(Date.now() / tickMs)) {
+      report('tick', {
+        tick: ++tick,
+        jobs: jobs.filter((job) => cluster.isOwner(job, filter)),
+        members: cluster.members().length,
+        isReady: cluster.isReady && server.listening,
+        isBroken,
+      })
+    }
+    setTimeout(runDue, tickMs + 1 - (Date.now() % tickMs))
+  }
+  runDue()
+}
+
+function runTasks(cluster) {
+  for (const key of tasks) {
+    cluster.whileOwner(key, async (signal) => {
+      report('open', { kind: 'task', key })
+      if (!signal.aborted) await once(signal, 'abort')
+      if (taskStopMs > 0) await sleep(taskStopMs)
+      report('close', { kind: 'task', key })
+    })
+  }
+}
+
+function serve(cluster, server) {
+  const [documentedHandler] = server.listeners('request')
+  server.removeAllListeners('request').on('request', async (request, response) => {
+    const [, route, argument] = request.url.split('/')
+    if (route === 'health' && isBroken) return response.writeHead(500).end()
+    if (route === 'wait') {
+      request.resume()
+      await sleep(Number(argument))
+      // A request that outlives the membership couldn't send messages any more.
+      return response.writeHead(cluster.status === 'closed' ? 500 : 200).end()
+    }
+    if (route === 'rooms') roomOf(request)
+    documentedHandler(request, response)
+  })
+  const roomOf = routeRooms(cluster, server)
+  new WebSocketServer({ server }).on('connection', (client, request) => {
+    roomOf(request)
+    client.on('error', () => {}).on('message', (text) => client.send(text))
+  })
+}
+
+/** The only use of `onePerKey`. Returns a function that gets a request's room, and throws if this pod doesn't have it. */
+function routeRooms(cluster, server) {
+  const rooms = onePerKey(cluster, 'room', {
+    async open(key, signal) {
+      if (isBroken) throw new Error('the database rejects the password')
+      report('open', { kind: 'room', key })
+      signal.addEventListener('abort', () => report('abort', { kind: 'room', key }))
+      return {}
+    },
+    async close(_room, key) {
+      await sleep(closeMs)
+      report('close', { kind: 'room', key })
+    },
+  })
+  rooms.route(server, '/rooms/:id')
+  return (request) => rooms.get(request)
+}
