@@ -62,6 +62,8 @@ export class App {
   }
 
   async startLoad(): Promise<void> {
+    // kube-proxy updates its rules a moment after the pods get ready. A connection opened just then can hang.
+    await this.until('the Service to answer', () => this.load.isAnswered())
     this.load.start()
     await sleep(3000)
   }

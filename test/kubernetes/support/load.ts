@@ -31,6 +31,14 @@ export class Load {
     this.#host = host
   }
 
+  /** Tries one request, which doesn't count. */
+  isAnswered(): Promise<boolean> {
+    return fetch(`http://${this.#host}/`, { method: 'HEAD', signal: AbortSignal.timeout(1000) }).then(
+      ({ ok }) => ok,
+      () => false,
+    )
+  }
+
   /** Sends 10 plain requests a second, half of them on new connections, and 10 to the rooms. Each room also gets a
    *  WebSocket. */
   start(): void {
