@@ -48,7 +48,6 @@ describe('the service of docs/deploy.md', LIMIT, () => {
       SEEDS: `${addresses[0]},${addresses[2]}`,
       MEMBER_NAME: name,
       MEMBER_BIND: bind,
-      SNAPSHOT_PATH: `${number}.snapshot`,
       CLUSTER_LABEL: 'test',
       CLUSTER_KEY: 'T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s=',
     }
@@ -72,6 +71,7 @@ describe('the service of docs/deploy.md', LIMIT, () => {
   it('answers the health checks, and counts the members', async () => {
     for (const service of services) {
       await responds(service, '/health', 200)
+      await responds(service, '/ready', 200)
       await responds(service, '/metrics', 200, 'rollcall_members{state="alive"} 2\n')
     }
   })
