@@ -55,8 +55,8 @@ export class Search {
   }
 
   seedsAdded(): void {
-    // A member that's in a cluster already doesn't start looking again.
-    this.#isOver ||= this.#hasPeer && !this.isLooking
+    // A member that has joined or started a cluster doesn't start looking again.
+    this.#isOver ||= !this.isLooking && (this.#hasPeer || this.#endsAt !== undefined)
     this.#hasOtherSeeds = true
   }
 
@@ -98,7 +98,7 @@ export class Search {
  *  Source: Akka Cluster, where only a node that is among its own seed nodes forms a new cluster. */
 export function whyKeepLooking({ failed, includesSelf }: SeedsRound): string | undefined {
   if (failed.some(({ reason }) => reason === 'rejected')) return 'a running seed rejects it'
-  // DNS can be down or stale, and an answer that lists this member is neither. A fixed list is all there is to know.
+  // DNS can be down or stale, so only a member that's among its own seeds goes ahead. A list of addresses can't fail.
   if (includesSelf || !failed.some(({ seed, reason }) => seed !== undefined || reason === 'unresolved'))
     return undefined
   const advice = "in Kubernetes, set publishNotReadyAddresses; elsewhere, add this member's address to the seeds"
