@@ -1,10 +1,9 @@
 // Service discovery or the network fails.
-import { Resolver } from 'node:dns/promises'
+import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { REPLICAS, type Scenario } from '../support/app.ts'
-import { partitioned, withoutDns } from '../support/faults.ts'
+import { cacheInDns, dnsCacheExpiry, partitioned, withoutDns } from '../support/faults.ts'
 import { assertNoSplitBrain, assertUndisturbed, check } from '../support/figures.ts'
-import { DNS_IP } from '../support/kubectl.ts'
 import { assertRolloutStopped, assertStayedReady } from '../support/readiness.ts'
 
 export const network: Scenario[] = [
@@ -12,6 +11,8 @@ export const network: Scenario[] = [
     name: 'first-start',
     title: 'the first pods become one cluster, even if they start before DNS lists them',
     async run(app) {
+      // A pod often does this itself, by starting a moment before Kubernetes has published its address.
+      await assert.rejects(cacheInDns(app.manifests.members.metadata.name, app.namespace), { code: 'ENOTFOUND' })
       const figures = await app.measure('first start', async () => {
         await app.deploy()
         await app.rolledOut()
@@ -42,15 +43,13 @@ export const network: Scenario[] = [
     title: 'a Recreate causes no split brain, although DNS still lists the old pods',
     async run(app) {
       await app.start({ spec: { strategy: { type: 'Recreate' } } })
-      await sleep(32_000) // until the DNS cache has expired
+      await dnsCacheExpiry()
       const figures = await app.measure('recreate', async () => {
         await app.kubectl('rollout restart deployment/web')
         await sleep(4000)
         // Caches the old addresses at the worst moment. Any member can do that, because each resolves its seeds every
         // few minutes.
-        const resolver = new Resolver()
-        resolver.setServers([DNS_IP])
-        await resolver.resolve4(`${app.manifests.members.metadata.name}.${app.namespace}.svc.cluster.local`)
+        await cacheInDns(app.manifests.members.metadata.name, app.namespace)
         await sleep(5000)
         await app.rolledOut()
         await sleep(3000)

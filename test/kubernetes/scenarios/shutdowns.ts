@@ -1,7 +1,7 @@
 // Healthy pods stop: in a rollout, in a scale-down, or because they're killed.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App, Scenario } from '../support/app.ts'
-import { pidOf } from '../support/faults.ts'
+import { dnsCacheExpiry, pidOf } from '../support/faults.ts'
 import { assertUndisturbed, check, spansOf } from '../support/figures.ts'
 import { TASKS } from '../support/reports.ts'
 
@@ -19,7 +19,7 @@ export const shutdowns: Scenario[] = [
     title: 'a rollback right after a rollout goes just as smoothly',
     async run(app) {
       await app.start()
-      await sleep(32_000) // until the DNS cache has expired
+      await dnsCacheExpiry()
       await app.restart()
       const figures = await app.measure('undo', async () => {
         await app.kubectl('rollout undo deployment/web')

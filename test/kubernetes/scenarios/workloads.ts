@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App, Scenario } from '../support/app.ts'
+import { dnsCacheExpiry } from '../support/faults.ts'
 import { assertNoSplitBrain, assertUndisturbed, check } from '../support/figures.ts'
 
 const STATEFUL_SET = 'statefulset/web'
@@ -69,7 +70,11 @@ export const workloads: Scenario[] = [
       await app.startLoad()
       // The old and the new process race each other, so one try could be lucky.
       const delaysMs: number[] = []
-      for (const { name } of await app.pods()) delaysMs.push(await forceDelete(app, name))
+      for (const { name } of await app.pods()) {
+        // If DNS listed only pods that are gone, the new pod would wait for DNS, as in the scenario `stale-dns`.
+        await dnsCacheExpiry()
+        delaysMs.push(await forceDelete(app, name))
+      }
       check(Math.max(...delaysMs) <= REPLACEMENT_LIMIT_MS, `a new pod took over ${REPLACEMENT_LIMIT_MS} ms`, delaysMs)
     },
   },

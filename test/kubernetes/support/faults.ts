@@ -1,7 +1,21 @@
 // Faults that a scenario can cause outside its own Kubernetes namespace.
 import assert from 'node:assert/strict'
+import { Resolver } from 'node:dns/promises'
 import { readdirSync, readFileSync } from 'node:fs'
-import { execute, kubectl, type Pod } from './kubectl.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DNS_IP, execute, kubectl, type Pod } from './kubectl.ts'
+
+/** Waits until DNS no longer serves what it has cached so far. */
+export function dnsCacheExpiry(): Promise<void> {
+  return sleep(32_000)
+}
+
+/** Resolves a Service's name, so that DNS keeps giving the current answer for 30 s, even if that's "no such name". */
+export async function cacheInDns(service: string, namespace: string): Promise<string[]> {
+  const resolver = new Resolver()
+  resolver.setServers([DNS_IP])
+  return resolver.resolve4(`${service}.${namespace}.svc.cluster.local`)
+}
 
 /** Runs `work` while the cluster has no DNS server. */
 export async function withoutDns<T>(work: () => Promise<T>): Promise<T> {
