@@ -8,9 +8,6 @@ import { ROOT } from '../package/built.ts'
 import { select } from './scenarios/index.ts'
 import { documented, instructions } from './support/documented.ts'
 
-/** The pods call `instrument` just before this line of the service. */
-const JOIN = 'await cluster.join('
-
 const [work = '', ...names] = process.argv.slice(2)
 select(names)
 
@@ -39,11 +36,17 @@ function installPackages(): void {
 }
 
 function writePrograms(): void {
-  assert.ok(documented.service.includes(JOIN), `the service in docs/deploy.md no longer contains "${JOIN}"`)
-  const service = documented.service.replace(JOIN, `instrument(cluster, server)\n${JOIN}`)
+  const service = insertBefore(documented.service, 'await cluster.join(', 'instrument(cluster, server)')
   writeFileSync(join(app, 'service.mjs'), `import { instrument } from './pod.mjs'\n${service}`)
   writeFileSync(join(app, 'task.mjs'), documented.oneOffTask)
+  const pause = 'await new Promise((resolve) => setTimeout(resolve, 3000))'
+  writeFileSync(join(app, 'slow-task.mjs'), insertBefore(documented.oneOffTask, 'await cluster.leave(', pause))
   copyFileSync(new URL('pod.mjs', import.meta.url), join(app, 'pod.mjs'))
+}
+
+function insertBefore(program: string, start: string, line: string): string {
+  assert.ok(program.includes(start), `a program in docs/deploy.md no longer contains "${start}":\n${program}`)
+  return program.replace(start, `${line}\n${start}`)
 }
 
 /** Shows the program's output only if it fails. */

@@ -35,20 +35,9 @@ export const workloads: Scenario[] = [
     async run(app) {
       // Otherwise the role alone would keep jobs away from the Job's pod, with or without `setReady(false)`.
       await app.start({ ignoresRole: true })
-      const figures = await app.measure('Job', async () => {
-        await app.apply(app.manifests.job('task'))
-        await app.kubectl('wait job/task --for jsonpath={.status.conditions} --timeout 60s')
-        await app.settled()
-      })
-      const status = JSON.parse(await app.kubectl('get job/task -o jsonpath={.status}'))
-      const log = await app.kubectl('logs job/task')
-      check(status.succeeded === 1, "the Job didn't complete", { status, log })
-
-      const pods = (await app.pods()).map(({ name }) => name).sort()
-      const receivers = app.reports.of('user-event').map(({ pod }) => pod)
-      check(receivers.sort().join() === pods.join(), 'not every pod got the event once', { pods, receivers })
-      check(figures.jobs.missed + figures.jobs.doubled === 0, 'runs were missed or doubled', figures)
-      assertUndisturbed(figures)
+      await runJob(app, 'task')
+      // The documented task leaves within milliseconds, which is too soon to show whether it would own jobs.
+      await runJob(app, 'slow-task')
     },
   },
   {
@@ -79,6 +68,24 @@ export const workloads: Scenario[] = [
     },
   },
 ]
+
+async function runJob(app: App, name: 'task' | 'slow-task'): Promise<void> {
+  const begin = Date.now()
+  const figures = await app.measure(name, async () => {
+    await app.apply(app.manifests.job(name))
+    await app.kubectl(`wait job/${name} --for jsonpath={.status.conditions} --timeout 60s`)
+    await app.settled()
+  })
+  const status = JSON.parse(await app.kubectl(`get job/${name} -o jsonpath={.status}`))
+  const log = await app.kubectl(`logs job/${name}`)
+  check(status.succeeded === 1, "the Job didn't complete", { status, log })
+
+  const pods = (await app.pods()).map((pod) => pod.name).sort()
+  const receivers = app.reports.of('user-event', begin).map(({ pod }) => pod)
+  check(receivers.sort().join() === pods.join(), 'not every pod got the event once', { pods, receivers })
+  check(figures.jobs.missed + figures.jobs.doubled === 0, 'runs were missed or doubled', figures)
+  assertUndisturbed(figures)
+}
 
 async function startStatefulSet(app: App): Promise<void> {
   await app.apply(app.manifests.statefulSet())

@@ -77,12 +77,12 @@ export class Manifests {
   }
 
   /** Runs the documented one-off task with the service's image and settings. Its pod has no labels, so no Service
-   *  lists it. */
-  job(name: string): Manifest {
+   *  lists it. `slow-task` waits 3 s before it leaves. */
+  job(name: 'task' | 'slow-task'): Manifest {
     const pod = this.#deployment.spec.template.spec
     const serverOnly = { ports: undefined, lifecycle: undefined }
     const probes = { readinessProbe: undefined, livenessProbe: undefined, startupProbe: undefined }
-    const container = { ...pod.containers[0], ...serverOnly, ...probes, command: ['node', 'task.mjs'] }
+    const container = { ...pod.containers[0], ...serverOnly, ...probes, command: ['node', `${name}.mjs`] }
     const template = { spec: { ...pod, restartPolicy: 'Never', containers: [container] } }
     return { apiVersion: 'batch/v1', kind: 'Job', metadata: { name }, spec: { backoffLimit: 0, template } }
   }
