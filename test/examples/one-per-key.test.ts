@@ -18,7 +18,7 @@ const page = readFileSync(join(ROOT, 'docs/one-per-key.md'), 'utf8')
 /** Runs the program below a heading of the page on each port. Returns a function that restarts one of them. */
 async function start(t: TestContext, heading: string): Promise<(port: number) => Promise<void>> {
   const [, program] = new RegExp(`^## ${heading}[^]*?^\`\`\`ts check\n([^]*?)^\`\`\``, 'm').exec(page) ?? []
-  assert.ok(program !== undefined && program.split('\n').length <= 31, `${heading}: at most 30 lines`)
+  assert.ok(program !== undefined && program.split('\n').length <= 36, `${heading}: at most 35 lines`)
   const place = await examplesPlace()
   const file = `${heading.replace(/\W+/g, '-')}.mts`
   writeFileSync(join(place, file), program)

@@ -1,0 +1,240 @@
+// A request on its way to an object, and the way back for its response. It comes from one of four places, and the other
+// files treat all of them alike:
+//
+//   fetch ──────────┐                ┌──► the handler, if this member has the object
+//   forward ────────┼──► Exchange ───┤
+//   upgrade ────────┤                └──► another member
+//   another member ─┘
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
+import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
+import type { Socket } from 'node:net'
+import { type Duplex, PassThrough, Readable, type Writable } from 'node:stream'
+import type { Use } from '../objects.ts'
+
+export type NodeRequest = IncomingMessage | Http2ServerRequest
+export type NodeResponse = ServerResponse | Http2ServerResponse
+export type HeaderList = [name: string, value: string][]
+
+/** All of a request except its body. */
+export interface Head {
+  /** `used` if the application has read the body before. */
+  readonly body: 'none' | 'unread' | 'used'
+  readonly method: string
+  /** For an upgrade, as the client has sent it. Otherwise a complete URL. */
+  readonly url: string
+  readonly headers: HeaderList
+}
+
+/** These headers are about one connection, so the response of a handler cannot set them. */
+const CONNECTION_HEADERS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'trailer'])
+/** A `Response` with one of these statuses cannot have a body. */
+const EMPTY_STATUSES = new Set([204, 205, 304])
+/** `new URL` changes such a path. So the handler would see another path than the application has allowed. */
+const AMBIGUOUS_PATH = /\\|\/(\.|%2e){1,2}(\/|$)/i
+
+export abstract class Exchange implements Use {
+  /** The body of the request, or what the client sends after an upgrade. */
+  abstract readonly input: Readable
+  /** The body of the response, or what the client receives after an upgrade. */
+  abstract readonly output: Writable
+  /** True if the response is complete, or the client has disconnected. */
+  isClosed = false
+  readonly #listeners: (() => void)[] = []
+
+  /** @throws an error with a `status` if no handler can get this request */
+  abstract head(): Head
+  /** Ends this exchange now if it would not end by itself. Its client must connect again. */
+  abstract end(): void
+  /** Responds with this status and no body. If it is too late for a status, closes the connection. */
+  abstract fail(status: number): void
+
+  destroy(): void {
+    this.fail(502)
+  }
+
+  onClose(listener: () => void): void {
+    if (this.isClosed) listener()
+    else this.#listeners.push(listener)
+  }
+
+  protected readonly close = (): void => {
+    this.isClosed = true
+    for (const listener of this.#listeners.splice(0)) listener()
+  }
+}
+
+/** An exchange with a response. */
+export abstract class Call extends Exchange {
+  #hasResponded = false
+  #isEnding = false
+  #eventStream: Readable | undefined
+
+  protected abstract writeHead(status: number, headers: HeaderList, isEventStream: boolean): void
+
+  /** @param method of the request */
+  respond(status: number, headers: HeaderList, body?: Readable, method?: string): void {
+    body?.on('error', () => this.fail(502))
+    if (this.#hasResponded || this.isClosed) return void body?.destroy()
+    const isEventStream = headers.some(([name, value]) => name === 'content-type' && /^text\/event-stream/i.test(value))
+    const passed = headers.filter(([name]) => !CONNECTION_HEADERS.has(name))
+    this.onClose(() => body?.destroy())
+    this.#hasResponded = true
+    try {
+      this.writeHead(status, passed, isEventStream)
+    } catch {
+      return void this.destroy() // Node.js refuses a header, or the application has responded itself.
+    }
+    if (body === undefined) return void this.output.end()
+    body.pipe(this.output)
+    // Its client connects again. An event stream in response to POST is a result, as in MCP, so it gets time to end.
+    if (isEventStream && method === 'GET') this.#eventStream = body
+    if (this.#isEnding) this.end()
+  }
+
+  end(): void {
+    this.#isEnding = true
+    if (this.#eventStream?.unpipe()) this.output.end()
+  }
+
+  fail(status: number): void {
+    if (!this.#hasResponded) this.respond(status, [])
+    else if (!this.isClosed) this.output.destroy()
+  }
+}
+
+/** A request of `node:http` or `node:http2`. */
+export class NodeCall extends Call {
+  readonly input: NodeRequest
+  readonly output: ServerResponse
+
+  constructor(request: NodeRequest, response: NodeResponse) {
+    super()
+    this.input = request
+    this.output = response as ServerResponse
+    const { socket } = request
+    // If the client has sent several requests at once, only the first response emits `close` when the client goes.
+    for (const emitter of [this.output, socket]) emitter.once('close', this.close)
+    this.onClose(() => {
+      socket.off('close', this.close)
+      request.unpipe().resume() // The client sends the rest of this request before the next one.
+    })
+    if (socket.destroyed || response.writableEnded) this.close()
+  }
+
+  head(): Head {
+    const { method = 'GET', url: target = '', headers, socket, readableDidRead } = this.input
+    const [, path = '', query = ''] = /^(?:https?:\/\/[^/?#]*)?([^?#]*)([^#]*)/i.exec(target) ?? []
+    if (!path.startsWith('/') || AMBIGUOUS_PATH.test(path)) throw withStatus(400, 'the path is not valid')
+    const url = new URL(`${'encrypted' in socket ? 'https' : 'http'}://localhost${path}${query}`)
+    url.host = `${headers[':authority'] ?? headers.host ?? ''}`
+    const body = isRepeatable(method) ? 'none' : readableDidRead ? 'used' : 'unread'
+    return { method, url: url.href, headers: listOf(this.input), body }
+  }
+
+  protected writeHead(status: number, headers: HeaderList, isEventStream: boolean): void {
+    const { output } = this
+    // Headers that middleware has set stay, unless the handler has set them too.
+    for (const [name, value] of headers)
+      output.setHeader(name, name === 'set-cookie' ? [output.getHeader(name) ?? [], value].flat().map(String) : value)
+    output.writeHead(status)
+    if (isEventStream) output.flushHeaders()
+  }
+}
+
+/** A `Request` that gets a `Response`. */
+export class FetchCall extends Call {
+  readonly input: Readable
+  readonly output: PassThrough = new PassThrough()
+  readonly #request: Request
+  readonly #isUsed: boolean
+  readonly #resolve: (response: Response) => void
+
+  constructor(request: Request, resolve: (response: Response) => void) {
+    super()
+    this.#request = request
+    this.#isUsed = request.bodyUsed
+    this.#resolve = resolve
+    this.input = request.body === null || request.bodyUsed ? Readable.from([]) : Readable.fromWeb(request.body)
+    const abort = (): void => this.fail(499)
+    this.input.on('error', abort)
+    request.signal.addEventListener('abort', abort)
+    // A short response is complete even if nobody reads it.
+    this.output.once('finish', this.close).once('close', this.close)
+    this.onClose(() => request.signal.removeEventListener('abort', abort))
+    if (request.signal.aborted) abort()
+  }
+
+  head(): Head {
+    const { method, url, headers, body } = this.#request
+    return { method, url, headers: [...headers], body: body === null ? 'none' : this.#isUsed ? 'used' : 'unread' }
+  }
+
+  protected writeHead(status: number, headers: HeaderList): void {
+    const isEmpty = EMPTY_STATUSES.has(status)
+    if (isEmpty) this.output.resume()
+    this.#resolve(new Response(isEmpty ? null : webStreamOf(this.output), { status, headers }))
+  }
+}
+
+/** A socket whose client asks for another protocol, such as WebSocket. */
+export class Upgrade extends Exchange {
+  readonly input: Socket
+  readonly output: Socket
+  readonly #request: IncomingMessage
+  /** What had been written before this exchange began. */
+  readonly #writtenBefore: number
+
+  constructor(request: IncomingMessage, socket: Duplex, first: Uint8Array) {
+    super()
+    this.input = this.output = socket as Socket
+    this.#request = request
+    this.#writtenBefore = this.output.bytesWritten
+    socket.on('error', () => {}).once('close', this.close)
+    if (socket.destroyed) this.close()
+    else if (first.length > 0) socket.unshift(first)
+  }
+
+  head(): Head {
+    const { method = 'GET', url = '' } = this.#request
+    return { method, url, headers: listOf(this.#request), body: 'none' }
+  }
+
+  /** What the application has written still reaches the client, for example a close frame. */
+  end(): void {
+    this.output.destroySoon()
+  }
+
+  fail(status: number): void {
+    if (this.output.bytesWritten !== this.#writtenBefore) return void this.output.destroy()
+    this.output.write(
+      `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`,
+    )
+    this.end()
+  }
+}
+
+/** Whether a request can be sent again after its instance has failed, according to HTTP. */
+export function isRepeatable(method: string): boolean {
+  return method === 'GET' || method === 'HEAD'
+}
+
+export function withStatus(status: number, message: string): Error {
+  return Object.assign(new Error(message), { status })
+}
+
+/** `Readable.toWeb` of Node.js 20 can throw an uncaught error if its reader cancels. */
+export function webStreamOf(source: Readable): ReadableStream<Uint8Array> {
+  const chunks = source[Symbol.asyncIterator]()
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    const { done, value } = await chunks.next()
+    if (done) controller.close()
+    else controller.enqueue(value)
+  }
+  return new ReadableStream({ pull, cancel: () => void source.destroy() }, { highWaterMark: 0 })
+}
+
+/** Includes what middleware has changed. The names that begin with a colon belong to HTTP/2. */
+function listOf({ headers }: NodeRequest): HeaderList {
+  const all = Object.entries(headers).filter(([name, value]) => value !== undefined && !name.startsWith(':'))
+  return all.map(([name, value]) => [name, [value].flat().join(', ')])
+}

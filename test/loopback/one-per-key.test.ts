@@ -1,0 +1,360 @@
+// `rollcall/one-per-key` with HTTP servers: requests and WebSockets reach the member that has the object of their key.
+import assert from 'node:assert/strict'
+import { hkdfSync } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { Agent, createServer, get, type IncomingMessage, type Server } from 'node:http'
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { type AddressInfo, connect as connectTcp } from 'node:net'
+import { afterEach, it } from 'node:test'
+import { setTimeout as wait } from 'node:timers/promises'
+import { connect as connectTls } from 'node:tls'
+import { WebSocket, WebSocketServer } from 'ws'
+import { Membership, OptionsError, SizeError } from '../../src/index.ts'
+import { keyIn, onePerKey } from '../../src/one-per-key/index.ts'
+import { freeAddress, LIMIT } from './support.ts'
+
+interface Instance {
+  readonly cluster: Membership
+  readonly server: Server
+  readonly rooms: ReturnType<typeof roomsOf>
+  readonly url: string
+  readonly port: number
+}
+
+const instances: Instance[] = []
+const saved = new Map<string, string[]>()
+/** What the handlers have seen. */
+const seen: string[] = []
+const sockets = new WebSocketServer({ noServer: true })
+const forbidden = Object.assign(new Error('not for you'), { status: 403 })
+
+/** A room adds each text to its list. The last part of the path selects another behaviour. */
+function roomsOf(cluster: Membership, at: string) {
+  return onePerKey(cluster, 'room', {
+    open(id, signal) {
+      if (id === 'missing') throw Object.assign(new Error(`no ${id}`), { status: 404 })
+      if (id === 'broken') throw new Error('no database')
+      return { id, at, signal, texts: [...(saved.get(id) ?? [])] }
+    },
+    save: ({ texts }, id) => void saved.set(id, texts),
+    messages: { where: ({ at }) => at, add: ({ texts }, text: string) => texts.push(text) },
+    async fetch({ texts, signal: closing }, request, user?: string) {
+      const { method, url, headers, signal } = request
+      const { pathname, searchParams } = new URL(url)
+      seen.push(`${method} ${pathname}`)
+      const stream = (type: string, end?: string): Response => {
+        signal.addEventListener('abort', () => seen.push('abort'))
+        const body = new ReadableStream({
+          start: (controller) => controller.enqueue(Buffer.from(at)),
+          async pull(controller) {
+            await (end === undefined ? new Promise(() => {}) : wait(1000))
+            controller.enqueue(Buffer.from(`${end}`))
+            controller.close()
+          },
+          cancel: () => void seen.push('cancel'),
+        })
+        return new Response(body, { headers: { 'content-type': type } })
+      }
+      if (pathname.endsWith('/stream')) return stream('text/event-stream')
+      if (pathname.endsWith('/slow'))
+        return stream(method === 'GET' ? 'text/plain' : 'text/event-stream', ' is complete')
+      if (pathname.endsWith('/work')) return new Response(await wait(1000, 'done', { signal: closing }))
+      if (pathname.endsWith('/forbidden')) throw forbidden
+      if (pathname.endsWith('/nothing')) return undefined as never
+      if (pathname.endsWith('/cut')) return new Response(new ReadableStream({ pull: () => Promise.reject(forbidden) }))
+      if (pathname.endsWith('/never')) return new Promise<never>(() => {})
+      if (pathname.endsWith('/headers')) return new Response('short', { headers: [...searchParams] })
+      texts.push(await request.text())
+      return Response.json({ at, texts, url, user, note: headers.get('x-note') }, { status: 201 })
+    },
+    upgrade({ texts, signal }, request, socket, head, user) {
+      if (request.url?.endsWith('/forbidden')) throw forbidden
+      sockets.handleUpgrade(request, socket, head, (client) => {
+        signal.addEventListener('abort', () => client.close(1012))
+        client.send(`${at} ${user} ${'secret' in request}`)
+        client.on('message', (text) => client.send(texts.push(`${text}`)))
+      })
+    },
+  })
+}
+
+/** Starts instances. Returns them, and a key that the first one owns. */
+async function start(...names: string[]): Promise<[string, Instance, Instance, Instance]> {
+  for (const name of names) {
+    const secretKey = Buffer.alloc(32, 7).toString('base64')
+    const cluster = new Membership({ name, bind: await freeAddress(), secretKey })
+    const rooms = roomsOf(cluster, name)
+    const server = createServer(async (request, response) => {
+      if (request.headers['x-read'] !== undefined) await request.toArray()
+      response.setHeader('set-cookie', 'middleware=1')
+      void rooms.forward(keyIn('/:id', request), request, response, 'ada')
+    }).on('upgrade', (request, socket, head) => {
+      rooms.upgrade(keyIn('/:id', request), Object.assign(request, { secret: 1 }), socket, head, 'ada')
+    })
+    await cluster.join(instances.map((instance) => instance.cluster.local.address))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const { port } = server.address() as AddressInfo
+    instances.push({ cluster, server, rooms, port, url: `http://127.0.0.1:${port}` })
+  }
+  while (instances.some(({ cluster }) => cluster.size < names.length)) await wait(10)
+  const keys = Array.from({ length: 100 }, (_, number) => `${number}`)
+  const key = keys.find((key) => instances[0]?.cluster.owners(`room:${key}`)[0]?.isSelf) as string
+  return [key, ...(instances as [Instance, Instance, Instance])]
+}
+
+/** The four ways to an object: `forward` and `fetch`, on each of two instances. */
+function ways(): ((path: string, init?: RequestInit) => Promise<Response>)[] {
+  return instances
+    .slice(0, 2)
+    .flatMap(({ url, rooms }) => [
+      (path, init) => fetch(`${url}${path}`, init),
+      (path, init) => rooms.fetch(keyIn('/:id', { url: path }), new Request(`${url}${path}`, init), 'ada'),
+    ])
+}
+
+/** The first message of a WebSocket, or the status with which the server has refused it. */
+async function connect({ port }: Instance, path: string): Promise<string | number> {
+  const client = new WebSocket(`ws://127.0.0.1:${port}${path}`)
+  try {
+    return await new Promise((resolve) => {
+      client.on('message', (text) => resolve(`${text}`))
+      client.on('unexpected-response', (_, { statusCode }) => resolve(Number(statusCode)))
+    })
+  } finally {
+    client.on('error', () => {}).terminate()
+  }
+}
+
+/** Sends bytes to an instance. Returns all that it responds. */
+async function send({ port }: Instance, ...lines: string[]): Promise<string> {
+  const socket = connectTcp(port, '127.0.0.1')
+  socket.write(lines.join('\r\n'))
+  return (await socket.toArray()).join('')
+}
+
+afterEach(async () => {
+  for (const { cluster, server } of instances.splice(0)) {
+    server.close()
+    server.closeAllConnections()
+    await cluster.close()
+  }
+  saved.clear()
+  seen.length = 0
+})
+
+it('all instances reach the same room, with the request and the data', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const texts: string[] = []
+  for (const way of ways()) {
+    const body = `${texts.length}`.repeat(300_000)
+    texts.push(body)
+    const response = await way(`/${key}?q=ü`, { method: 'POST', body, headers: { 'x-note': 'é' } })
+    const { url, ...rest } = (await response.json()) as { url: string }
+    assert.deepEqual([response.status, rest], [201, { at: 'one', texts, user: 'ada', note: 'é' }])
+    assert.match(url, new RegExp(`^http://127.0.0.1:\\d+/${key}\\?q=%C3%BC$`))
+  }
+  for (const instance of [one, two]) assert.equal(await connect(instance, `/${key}`), 'one ada false')
+  assert.deepEqual([one.rooms.size, two.rooms.size], [1, 0])
+})
+
+it('a room moves with its texts when its instance leaves; its WebSockets get the close frame', LIMIT, async () => {
+  const [key, one, two, three] = await start('one', 'two', 'three')
+  const client = new WebSocket(`ws://127.0.0.1:${two.port}/${key}`)
+  await once(client, 'message')
+  client.send('first')
+  await once(client, 'message')
+  const closed = once(client, 'close')
+  await one.cluster.leave()
+  assert.equal((await closed)[0], 1012)
+  const response = await fetch(`${three.url}/${key}`, { method: 'POST', body: 'second' })
+  assert.deepEqual(((await response.json()) as { texts: string[] }).texts, ['first', 'second'])
+})
+
+it('a message has types and reaches the room, and a crashed instance is replaced', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  assert.equal((await two.rooms.send(key, 'add', 'text')) satisfies number, 1)
+  assert.equal((await two.rooms.send(key, 'where')) satisfies string, 'one')
+  // @ts-expect-error: no such message
+  await assert.rejects(two.rooms.send(key, 'toString'), /no handler/)
+  // @ts-expect-error: the payload is a text
+  await assert.rejects(two.rooms.send('missing', 'add', 7), { code: 'ERR_REMOTE', status: 404 })
+  await one.cluster.close()
+  assert.equal(await two.rooms.send(key, 'where'), 'two')
+})
+
+it('a request that fails gets a status', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const statuses = { '/': 404, '/%': 404, '/missing': 404, '/broken': 503, [`/${key}/forbidden`]: 403 }
+  for (const [path, status] of Object.entries({ ...statuses, [`/${'x'.repeat(1001)}`]: 404 })) {
+    for (const way of ways()) assert.equal((await way(path)).status, status, path)
+    for (const instance of [one, two]) assert.equal(await connect(instance, path), status, path)
+  }
+  for (const way of ways()) assert.equal((await way(`/${key}/nothing`)).status, 500)
+  for (const instance of [one, two]) {
+    const read = await fetch(`${instance.url}/${key}`, { method: 'POST', body: 'x', headers: { 'x-read': 'yes' } })
+    assert.equal(read.status, 500, 'the handler reads a body that has been read before')
+    const large = await instance.rooms.fetch(key, new Request(instance.url), '"'.repeat(600_000))
+    assert.equal(large.status, 413)
+    assert.equal((await instance.rooms.fetch(key, new Request(instance.url), '"'.repeat(500_000))).status, 201)
+    const end = ['Host: a', 'Connection: close', '', '']
+    assert.match(await send(instance, `TRACE /${key} HTTP/1.1`, ...end), /^HTTP\/1.1 405/)
+    for (const path of ['a/../b', 'a/%2E%2e/b', 'a\\b'])
+      assert.match(await send(instance, `GET /${key}/${path} HTTP/1.1`, ...end), /^HTTP\/1.1 400/)
+  }
+})
+
+it('if the promise for the data rejects, the client gets its status, and `open` does not run', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  for (const { rooms, url } of [one, two])
+    assert.equal((await rooms.fetch(key, new Request(url), Promise.reject(forbidden))).status, 403)
+  assert.equal(one.rooms.size, 0)
+  const response = await two.rooms.fetch(key, new Request(two.url), Promise.resolve('ada'))
+  assert.match(await response.text(), /"user":"ada"/)
+})
+
+it('a request that is passed on contains no second one, and arrives unchanged', LIMIT, async () => {
+  const [key, , two] = await start('one', 'two')
+  const post = [`POST /${key} HTTP/1.1`, 'Host: a', 'Connection: close']
+  assert.match(await send(two, ...post, 'Transfer-Encoding: chunked', '', '3', 'abc', '0', '', ''), /\["abc"\]/)
+  assert.match(await send(two, ...post, 'Expect: 100-continue', 'Content-Length: 1', '', 'd'), / 100 Cont.*"d"\]/s)
+  assert.match(await send(two, `GET /${key}?q HTTP/1.0`, 'Host: a/admin?', '', ''), /"url":"http:\/\/a\/\d+\?q"/)
+  seen.length = 0
+  const body = 'GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n'
+  assert.match(await send(two, ...post, `Content-Length: ${body.length}`, '', body), /GET \/hidden/)
+  assert.deepEqual(seen, [`POST /${key}`])
+})
+
+it('the headers of a response join those of middleware, and cannot disturb another response', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  for (const instance of [one, two]) {
+    const { headers } = await fetch(`${instance.url}/${key}/headers?set-cookie=a%3D1&set-cookie=b%3D2`)
+    assert.deepEqual(headers.getSetCookie(), ['middleware=1', 'a=1', 'b=2'])
+    await assert.rejects(fetch(`${instance.url}/${key}/headers?x=a%01b`))
+    await send(instance, `GET /${key}/headers?content-length=1 HTTP/1.0`, '', '')
+    assert.equal(await (await fetch(`${instance.url}/${key}/headers`)).text(), 'short')
+  }
+})
+
+it('if the body of a response fails, the client notices it, and the request is not repeated', LIMIT, async () => {
+  const [key] = await start('one', 'two')
+  for (const way of ways()) {
+    const response = way(`/${key}/cut`).then((each) => each.text().then(() => each.status))
+    assert.equal(await response.catch(() => 502), 502)
+  }
+  assert.equal(seen.length, 4)
+})
+
+it('if the client goes, the signal of the request is aborted, and the response is cancelled', LIMIT, async () => {
+  const [key] = await start('one', 'two')
+  for (const way of ways()) {
+    seen.length = 0
+    await (await way(`/${key}/stream`)).body?.cancel()
+    while (!seen.includes('abort') || !seen.includes('cancel')) await wait(10)
+  }
+})
+
+it('when an instance leaves, event streams for GET end, and other responses are completed', LIMIT, async () => {
+  const [key, one] = await start('one', 'two')
+  const slow = `/${key}/slow`
+  const responses = await Promise.all(
+    ways().flatMap((way) => [way(`/${key}/stream`), way(slow), way(slow, { method: 'POST' })]),
+  )
+  const left = one.cluster.leave()
+  const texts = await Promise.all(responses.map((response) => response.text()))
+  assert.deepEqual(texts, Array(4).fill(['one', 'one is complete', 'one is complete']).flat())
+  await left
+})
+
+it('when an instance leaves, the signal of a room is aborted only after its POST requests', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const response = fetch(`${two.url}/${key}/work`, { method: 'POST' })
+  while (seen.length === 0) await wait(10)
+  await one.cluster.leave()
+  assert.equal(await (await response).text(), 'done')
+})
+
+it('`leave({ server })` also ends an event stream that a client starts again on its connection', LIMIT, async () => {
+  const [key, , two] = await start('one', 'two')
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  const read = async () => (await once(get(`${two.url}/${key}/stream`, { agent }), 'response'))[0] as IncomingMessage
+  const first = await read()
+  const left = two.cluster.leave({ server: two.server, timeoutMs: 8000 })
+  await first.toArray()
+  await (await read()).toArray()
+  await left
+  assert.equal(two.cluster.stats().warnings['drain-failed'], undefined)
+})
+
+it('a request that its instance may have handled before a crash gets 502, and is not repeated', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const response = fetch(`${two.url}/${key}/never`, { method: 'POST' })
+  while (seen.length === 0) await wait(10)
+  await one.cluster.close()
+  assert.deepEqual([(await response).status, seen.length], [502, 1])
+})
+
+it('if a handler ignores the body, the next request on the connection gets its response', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const target = `/${key}/forbidden HTTP/1.1\r\nHost: a`
+  for (const instance of [one, two]) {
+    const second = `${'x'.repeat(5_000_000)}GET ${target}`
+    const all = await send(
+      instance,
+      `POST ${target}`,
+      'Content-Length: 5000000',
+      '',
+      second,
+      'Connection: close',
+      '',
+      '',
+    )
+    assert.equal(all.match(/HTTP\/1.1 403/g)?.length, 2)
+  }
+})
+
+it('the requests to another member share a connection', LIMIT, async (t) => {
+  const [key, , two] = await start('one', 'two')
+  const connections = new Set<unknown>()
+  const started = (message: unknown): void => void connections.add(Object(message).socket)
+  subscribe('http.server.request.start', started)
+  t.after(() => unsubscribe('http.server.request.start', started))
+  for (let count = 0; count < 10; count++) await (await two.rooms.fetch(key, new Request(two.url))).text()
+  assert.ok(connections.size < 5, `${connections.size} connections`)
+})
+
+it('only a process with the key of the cluster can pass on requests', LIMIT, async () => {
+  const [, one] = await start('one')
+  const port = Number(one.cluster.local.address.split(':')[1])
+  const handshake = async (key: Uint8Array): Promise<void> => {
+    const derive = (purpose: string, bytes: number): Buffer =>
+      Buffer.from(hkdfSync('sha256', key, '', `rollcall one-per-key ${purpose}`, bytes))
+    const pskCallback = () => ({ identity: derive('identity', 8).toString('hex'), psk: derive('key', 32) })
+    const options = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2', pskCallback } as const
+    const socket = connectTls({ ...options, host: '127.0.0.1', port, checkServerIdentity: () => undefined })
+    await once(socket, 'secureConnect').finally(() => socket.destroy())
+  }
+  await handshake(Buffer.alloc(32, 7))
+  for (const key of [Buffer.alloc(32, 8), Buffer.alloc(0)]) await assert.rejects(handshake(key))
+})
+
+it('`forward` takes the requests of an HTTP/2 server', LIMIT, async (t) => {
+  const [key, one, two] = await start('one', 'two')
+  for (const { rooms } of [one, two]) {
+    const server = createHttp2Server((request, response) => void rooms.forward(key, request, response))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const client = connectHttp2(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    t.after(() => [client.close(), server.close()])
+    const stream = client.request({ ':method': 'POST' }).end('text')
+    assert.match((await stream.toArray()).join(''), /^{"at":"one","texts":\["text"/)
+  }
+})
+
+it('a wrong option, or a cluster without a key that others can reach, is an error', () => {
+  const [local, open] = [new Membership({ bind: '127.0.0.1:0' }), new Membership()]
+  onePerKey(local, 'room', { open: () => 1 })
+  assert.throws(() => onePerKey(local, 'room', { open: () => 1 }), OptionsError)
+  assert.throws(() => onePerKey(local, 'other', { open: () => 1, messages: { add: 7 as never } }), OptionsError)
+  assert.throws(() => onePerKey(local, 'x'.repeat(600), { open: () => 1 }), SizeError)
+  assert.throws(() => onePerKey(open, 'room', { open: () => 1, fetch: () => new Response() }), /secretKey/)
+})
