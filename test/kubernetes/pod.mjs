@@ -5,7 +5,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { onePerKey } from 'rollcall/one-per-key'
+import { keyIn, onePerKey } from 'rollcall/one-per-key'
 import { WebSocketServer } from 'ws'
 
 const options = JSON.parse(process.env.TEST_OPTIONS)
@@ -74,6 +74,7 @@ function runTasks(cluster) {
 }
 
 function serve(cluster, server) {
+  const rooms = openRooms(cluster)
   const [documentedHandler] = server.listeners('request')
   server.removeAllListeners('request').on('request', async (request, response) => {
     const [, route, argument] = request.url.split('/')
@@ -84,30 +85,33 @@ function serve(cluster, server) {
       // A request that outlives the membership couldn't send messages any more.
       return response.writeHead(cluster.status === 'closed' ? 500 : 200).end()
     }
-    if (route === 'rooms') roomOf(request)
+    if (route === 'rooms') return rooms.forward(argument, request, response)
     documentedHandler(request, response)
   })
-  const roomOf = routeRooms(cluster, server)
-  new WebSocketServer({ server }).on('connection', (client, request) => {
-    roomOf(request)
-    client.on('error', () => {}).on('message', (text) => client.send(text))
-  })
+  server.on('upgrade', (request, socket, head) => rooms.upgrade(keyIn('/rooms/:id', request), request, socket, head))
 }
 
-/** The only use of `onePerKey`. Returns a function that gets a request's room, and throws if this pod doesn't have it. */
-function routeRooms(cluster, server) {
-  const rooms = onePerKey(cluster, 'room', {
+/** Each room counts its requests, and is saved only when it closes. So if a response repeats a number, a confirmed write
+ *  was lost. */
+function openRooms(cluster) {
+  const sockets = new WebSocketServer({ noServer: true })
+  const row = (key, init) => fetch(`http://${reportTo.host}:${reportTo.databasePort}/${key}`, init)
+  return onePerKey(cluster, 'room', {
     async open(key, signal) {
       if (isBroken) throw new Error('the database rejects the password')
       report('open', { kind: 'room', key })
       signal.addEventListener('abort', () => report('abort', { kind: 'room', key }))
-      return {}
+      return { key, count: Number(await (await row(key)).text()) }
     },
-    async close(_room, key) {
+    async save({ count }, key) {
       await sleep(closeMs)
-      report('close', { kind: 'room', key })
+      await row(key, { method: 'PUT', body: `${count}` })
     },
+    close: (_room, key) => report('close', { kind: 'room', key }),
+    fetch: (room) => new Response(null, { headers: { 'room-write': `${room.key} ${++room.count}` } }),
+    upgrade: (_room, request, socket, head) =>
+      sockets.handleUpgrade(request, socket, head, (client) =>
+        client.on('error', () => {}).on('message', (text) => client.send(text)),
+      ),
   })
-  rooms.route(server, '/rooms/:id')
-  return (request) => rooms.get(request)
 }

@@ -27,6 +27,8 @@ export interface Figures {
   /** `failed` counts by kind of request and error. */
   readonly requests: { sent: number; failed: Counts; slowestMs: number }
   readonly longestWebSocketSilenceMs: number
+  /** `lost` counts the writes to rooms whose number had been confirmed before. */
+  readonly writes: { confirmed: number; lost: number }
   readonly roomsTwice: Overlap
   readonly tasksTwice: Overlap
   readonly events: Counts
@@ -46,6 +48,8 @@ export function figuresOf(reports: Reports, load: Load, period: Period): Figures
   const requests = load.outcomes.filter(({ sentAt, doneAt }) => doneAt >= period.begin && sentAt <= period.end)
   const events = reports.of(['member-join', 'member-suspect', 'member-dead', 'member-left']).filter(isDuring)
   const warnings = reports.of('warning').filter(isDuring)
+  const firstWrites = new Map([...load.writes].reverse().map((each) => [each.write, each]))
+  const writes = load.writes.filter(isDuring)
   return {
     seconds: Math.round((period.end - period.begin) / 1000),
     jobs: countRuns(reports, period),
@@ -55,6 +59,7 @@ export function figuresOf(reports: Reports, load: Load, period: Period): Figures
       slowestMs: longest(requests.map(({ sentAt, doneAt }) => doneAt - sentAt)),
     },
     longestWebSocketSilenceMs: longest(load.silences.filter(isDuring).map(({ ms }) => ms)),
+    writes: { confirmed: writes.length, lost: writes.filter((each) => firstWrites.get(each.write) !== each).length },
     roomsTwice: overlapOf(spansOf(reports, 'room'), period),
     tasksTwice: overlapOf(spansOf(reports, 'task'), period),
     events: tally(events.map(({ type }) => type)),
@@ -88,9 +93,10 @@ export function check(isRight: boolean, problem: string, figures: unknown): asse
 
 /** Neither the service's clients nor its jobs noticed anything. */
 export function assertUndisturbed(figures: Figures): void {
-  const { jobs, requests, roomsTwice } = figures
+  const { jobs, requests, writes, roomsTwice } = figures
   check(jobs.missed + jobs.doubled <= TOLERATED_RUNS, `over ${TOLERATED_RUNS} runs were missed or doubled`, figures)
   check(roomsTwice.keys === 0, 'a room was open in two pods', figures)
+  check(writes.confirmed > 0 && writes.lost === 0, 'a room lost a confirmed write, or confirmed none', figures)
   check(requests.sent > 0 && Object.keys(requests.failed).length === 0, 'requests failed, or none were sent', figures)
 }
 

@@ -19,6 +19,8 @@ export class Load {
   readonly outcomes: Outcome[] = []
   /** When a WebSocket had no echo for over a second, including the time to reconnect. */
   readonly silences: { at: number; ms: number }[] = []
+  /** Each write that a room has confirmed, as its key and the write's number. */
+  readonly writes: { at: number; write: string }[] = []
   readonly #host: string
   readonly #timers: NodeJS.Timeout[] = []
   readonly #agents: Agent[] = []
@@ -89,6 +91,8 @@ export class Load {
       const fail = ({ code, message }: NodeJS.ErrnoException): void => resolve(code ?? message)
       request(`http://${this.#host}${path}`, { method, agent, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
         response.resume().on('error', fail)
+        const write = response.headers['room-write']
+        if (typeof write === 'string') this.writes.push({ at: Date.now(), write })
         response.on('end', () => resolve(response.statusCode === 200 ? undefined : `${response.statusCode}`))
       })
         .on('error', fail)

@@ -1,6 +1,9 @@
-// Collects what pod.mjs reports. The reports go straight to the node by UDP, so they arrive during any fault.
+// Collects what pod.mjs reports, and stores its rooms. Both go straight to the node, so they work during any fault.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { NODE_IP } from './kubectl.ts'
 
 /** Each job is due this often. */
@@ -39,14 +42,21 @@ export class Reports {
   /** In the order of arrival. */
   readonly all: Report[] = []
   readonly #socket = createSocket({ type: 'udp4', recvBufferSize: 4e6 })
+  readonly #rows = new Map<string | undefined, string>()
+  readonly #database = createServer(async (request, response) => {
+    if (request.method === 'PUT') this.#rows.set(request.url, await text(request))
+    response.end(this.#rows.get(request.url))
+  })
 
   async listen(): Promise<void> {
     this.#socket.on('message', (data) => this.all.push(JSON.parse(data.toString())))
     await once(this.#socket.bind(0, NODE_IP), 'listening')
+    await once(this.#database.listen(0, NODE_IP), 'listening')
   }
 
-  get address(): { host: string; port: number } {
-    return { host: NODE_IP, port: this.#socket.address().port }
+  get address(): { host: string; port: number; databasePort: number } {
+    const databasePort = (this.#database.address() as AddressInfo).port
+    return { host: NODE_IP, port: this.#socket.address().port, databasePort }
   }
 
   /** Returns the reports of these types, from the time `since` on. */
@@ -62,5 +72,6 @@ export class Reports {
 
   close(): void {
     this.#socket.close()
+    this.#database.close()
   }
 }
