@@ -151,8 +151,10 @@ export class MemberRequests {
   pass(to: Member, passed: PassedRequest, exchange: Exchange): Promise<boolean | string> {
     // A request that must not be handled twice waits until the other member has accepted it.
     const waits = exchange instanceof Call && !isRepeatable(passed.method)
+    const { host, port } = parseAddress(to.address) as Address
     const options: RequestOptions = {
-      ...(parseAddress(to.address) as Address),
+      host,
+      port,
       agent: this.#agent,
       method: waits ? 'POST' : 'GET',
       headers: { [HEADER]: encode(passed), ...(exchange instanceof Upgrade && UPGRADE) },
