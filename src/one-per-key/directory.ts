@@ -21,17 +21,13 @@
 // In a split brain each side has served without the other, and neither knows whose data is newer. Both then keep their
 // objects, and lists.ts drops the older copy of any key that's open twice.
 // Source: docs/decisions/0006-one-rule-for-outdated-objects.md.
-import { EXTENSIONS, type ExtensionPoints } from '../membership/extensions.ts'
-import type { Membership } from '../membership/membership.ts'
-import { OBJECTS_TAG_PREFIX } from '../membership/options.ts'
-import { highestScores } from '../membership/ownership/key-owner.ts'
-import { isReady } from '../membership/readiness.ts'
 import type { Member } from '../serf/members.ts'
-import type { Backoff } from './backoff.ts'
 import { Doubt } from './doubt.ts'
+import type { Kind } from './kind.ts'
 import { type Holder, type ListRequest, Lists, POLL_MS } from './lists.ts'
 
 const FIRST_MS = 2000
+/** The timeout of a request to a peer, other than a long poll. */
 const CALL_MS = 4000
 /** How often an idle member checks whether it's cut off. */
 const WATCH_MS = 1000
@@ -60,12 +56,9 @@ interface Peer {
 }
 
 export class Directory {
-  readonly #name: string
-  readonly #cluster: Membership
-  readonly #points: ExtensionPoints
+  readonly doubt: Doubt
+  readonly #kind: Kind
   readonly #holder: Holder
-  readonly #backoff: Backoff
-  readonly #doubt: Doubt
   readonly #peers = new Map<string, Peer>()
   /** The sorted names of this member and its peers. */
   #roster: readonly string[] = []
@@ -76,27 +69,19 @@ export class Directory {
   /** Counts the lists that this member has begun to read or send. A release is void if the count has changed. */
   #listCount = 0
 
-  constructor(name: string, cluster: Membership, holder: Holder, backoff: Backoff) {
-    this.#name = name
-    this.#cluster = cluster
-    this.#points = cluster[EXTENSIONS]
+  constructor(kind: Kind, holder: Holder) {
+    this.#kind = kind
     this.#holder = holder
-    this.#backoff = backoff
-    this.#doubt = new Doubt(cluster, holder, backoff, {
-      knowsOwners: () => this.#points.knowsOwners(tagsOf(name)),
+    this.doubt = new Doubt(kind, holder, {
       roster: () => this.#roster,
       servedWith: () => this.#servedWith,
       tokens: () => Array.from(this.#peers.values(), ({ theirToken }) => theirToken),
       greetAll: () => this.#callEach([...this.#peers.values()], { type: 'hello' }),
     })
-    cluster.onMessage(`directory:${name}`, (request: Request & Greeting, { from }) => this.#respond(request, from))
-    cluster.on('members-changed', () => this.#update())
-    if (cluster.status === 'running') this.#update()
-  }
-
-  /** Whether this member may serve its objects, may save them, or may have been replaced. */
-  get doubt(): Doubt {
-    return this.#doubt
+    kind.cluster.onMessage(`directory:${kind.name}`, (request: Request & Greeting, { from }) =>
+      this.#respond(request, from),
+    )
+    kind.watchPeers((peers) => this.#update(peers))
   }
 
   /** Returns the peer whose list names a key. */
@@ -106,11 +91,11 @@ export class Directory {
   }
 
   /** Calls `open` if no member has a key, and no other one can open it. That's only true until `open` returns.
-   *  @param key must be one for which this member outranks every ready peer
-   *  @returns the name of a peer that has refused to release the key */
+   *  @returns otherwise the peer that has the key or won't release it, if there is one */
   async claim(key: string, open: () => void): Promise<string | undefined> {
-    if (!this.#mayOpen()) return undefined
-    const [listCount, isReady] = [this.#listCount, this.#cluster.isReady]
+    const listed = this.listedOn(key)
+    if (listed !== undefined || !this.#mayOpen()) return listed
+    const [listCount, isReady] = [this.#listCount, this.#kind.cluster.isReady]
     // If no member is ready, the key could be on any of them.
     const asked = [...this.#peers.values()].filter(({ member }) => !isReady || this.#outranks(member, key))
     if (asked.length > 0) {
@@ -129,28 +114,27 @@ export class Directory {
 
   #mayOpen(): boolean {
     const peers = [...this.#peers.values()]
-    if (this.#cluster.isReady) for (const peer of peers) if (peer.hasReleased) this.#read(peer)
-    if (!this.#doubt.mayServe() || !this.#hasWaited() || peers.some(({ lists }) => !lists.theirs)) return false
+    if (this.#kind.cluster.isReady) for (const peer of peers) if (peer.hasReleased) this.#read(peer)
+    if (!this.doubt.mayServe() || !this.#hasWaited() || peers.some(({ lists }) => !lists.theirs)) return false
     this.#servedWith = this.#roster
     return true
   }
 
   /** Whether this member can rule out a peer that it hasn't heard of. See rule 3. */
   #hasWaited(): boolean {
-    const now = this.#points.clock.now()
+    const now = this.#kind.now()
     if (now >= this.#waitsUntil) return true
-    if (this.#points.knowsOwners(tagsOf(this.#name))) this.#waitsUntil = Math.min(this.#waitsUntil, now + FIRST_MS)
-    return this.#cluster.members().every(({ isSelf, name }) => isSelf || this.#peers.has(name))
+    if (this.#kind.points.knowsOwners(this.#kind.tags)) this.#waitsUntil = Math.min(this.#waitsUntil, now + FIRST_MS)
+    return this.#kind.cluster.members().every(({ isSelf, name }) => isSelf || this.#peers.has(name))
   }
 
   #outranks(peer: Member, key: string): boolean {
-    return ownerOf(this.#name, key, [peer, this.#cluster.local]) === peer
+    return this.#kind.ownerOf(key, [peer, this.#kind.cluster.local]) === peer
   }
 
-  #update(): void {
-    const { local } = this.#cluster
-    const running = new Map(peersOf(this.#cluster, this.#name).map((member) => [member.name, member]))
-    const roster = [local.name, ...running.keys()].sort()
+  #update(members: readonly Member[]): void {
+    const running = new Map(members.map((member) => [member.name, member]))
+    const roster = [this.#kind.cluster.local.name, ...running.keys()].sort()
     if (`${roster}` !== `${this.#roster}`) this.#roster = roster
     for (const [name, peer] of this.#peers) {
       peer.member = running.get(name) ?? peer.member
@@ -163,7 +147,7 @@ export class Directory {
   }
 
   #meet(member: Member): void {
-    const lists = new Lists(member.name, this.#points, this.#holder, this.#backoff, {
+    const lists = new Lists(this.#kind, member.name, this.#holder, {
       roster: () => this.#roster,
       theyOutrank: (key) => this.#outranks(member, key),
       call: (request) => this.#call(peer, request),
@@ -172,7 +156,7 @@ export class Directory {
       },
     })
     const servedWithout = this.#servedWith?.includes(member.name) === false
-    const peer: Peer = { member, lists, token: this.#points.random(), servedWithout, hasReleased: false }
+    const peer: Peer = { member, lists, token: this.#kind.points.random(), servedWithout, hasReleased: false }
     this.#peers.set(member.name, peer)
     this.#read(peer)
   }
@@ -182,7 +166,7 @@ export class Directory {
   #watch(): void {
     if (this.#peers.size > 0 || this.#servedWith !== undefined) this.#mayOpen()
     else this.#hasWaited()
-    this.#points.schedule(`directory:${this.#name}`, WATCH_MS, () => this.#watch())
+    this.#kind.points.schedule(`directory:${this.#kind.name}`, WATCH_MS, () => this.#watch())
   }
 
   #read(peer: Peer): void {
@@ -196,7 +180,7 @@ export class Directory {
     const { theirToken } = peer
     if (token === theirToken) return
     peer.theirToken = token
-    const isSplitBrain = peer.servedWithout && !this.#doubt.mayBeReplaced()
+    const isSplitBrain = peer.servedWithout && !this.doubt.mayBeReplaced()
     if (servedWithout && !isSplitBrain && this.#holder.entries.size > 0) {
       this.#holder.dropAll(`${peer.member.name} had taken over while this member was unreachable`)
       for (const each of this.#peers.values()) this.#read(each)
@@ -211,9 +195,9 @@ export class Directory {
   async #call(peer: Peer, request: Request): Promise<unknown> {
     const { name } = peer.member
     const timeoutMs = request.type === 'more' ? 2 * POLL_MS : CALL_MS
-    const sent = this.#points.sendControl(
+    const sent = this.#kind.points.sendControl(
       name,
-      `directory:${this.#name}`,
+      `directory:${this.#kind.name}`,
       { ...request, ...greetingOf(peer) },
       timeoutMs,
     )
@@ -237,7 +221,7 @@ export class Directory {
       case 'hello':
         return peer.token
       case 'release':
-        if (this.#cluster.isReady || this.#holder.entries.has(request.key)) return false
+        if (this.#kind.cluster.isReady || this.#holder.entries.has(request.key)) return false
         peer.hasReleased = true
         return true
       case 'list':
@@ -252,25 +236,4 @@ export class Directory {
 
 function greetingOf({ token, servedWithout }: Peer): Greeting {
   return { token, servedWithout }
-}
-
-/** The tag of the members that hold objects of a kind. */
-export function tagsOf(name: string): Record<string, string> {
-  return { [OBJECTS_TAG_PREFIX + name]: 'yes' }
-}
-
-/** Returns the other members that may have objects of a kind. A suspect keeps its objects until it's declared dead. */
-export function peersOf(cluster: Membership, name: string): Member[] {
-  const holders = cluster.members({ state: 'all', tags: tagsOf(name) })
-  return holders.filter(({ isSelf, state }) => !isSelf && state !== 'dead' && state !== 'left')
-}
-
-/** Whether a peer opens new objects, as far as this member has heard. */
-export function opensKeys({ state, tags }: Member): boolean {
-  return state !== 'leaving' && isReady(tags)
-}
-
-/** Returns the member that ranks highest for a key. */
-export function ownerOf(name: string, key: string, members: readonly Member[]): Member | undefined {
-  return highestScores(`${name}:${key}`, members, 1)[0]
 }

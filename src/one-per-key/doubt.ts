@@ -1,14 +1,11 @@
 // After a long pause, or while it's cut off from the cluster, a member may have been declared dead without knowing it.
 // So it neither serves nor saves its objects until it has greeted its peers, whose responses say whether they have
 // taken over (rule 4 in directory.ts).
-import { EXTENSIONS, type ExtensionPoints } from '../membership/extensions.ts'
-import type { Membership } from '../membership/membership.ts'
-import type { Backoff } from './backoff.ts'
+
+import type { Kind } from './kind.ts'
 import type { Holder } from './lists.ts'
 
 export interface DoubtSetup {
-  /** False during and right after a pause, and while this member is cut off or has no quorum. */
-  knowsOwners(): boolean
   /** The names of this member and its peers. It's the same array for as long as they don't change. */
   roster(): readonly string[]
   /** The roster when this member was last able to open keys, if it ever was. */
@@ -30,24 +27,20 @@ interface State {
 }
 
 export class Doubt {
-  readonly #cluster: Membership
-  readonly #points: ExtensionPoints
+  readonly #kind: Kind
   readonly #holder: Holder
-  readonly #backoff: Backoff
   readonly #setup: DoubtSetup
   #state: State | undefined
 
-  constructor(cluster: Membership, holder: Holder, backoff: Backoff, setup: DoubtSetup) {
-    this.#cluster = cluster
-    this.#points = cluster[EXTENSIONS]
+  constructor(kind: Kind, holder: Holder, setup: DoubtSetup) {
+    this.#kind = kind
     this.#holder = holder
-    this.#backoff = backoff
     this.#setup = setup
-    this.#points.onPause((lengthMs) => void this.#resolve(lengthMs))
+    this.#kind.points.onPause((lengthMs) => void this.#resolve(lengthMs))
   }
 
   mayServe(): boolean {
-    const knowsOwners = this.#setup.knowsOwners()
+    const knowsOwners = this.#knowsOwners()
     if (!knowsOwners && this.#state === undefined) void this.#resolve(0)
     return knowsOwners && this.#state === undefined
   }
@@ -59,32 +52,32 @@ export class Doubt {
 
   /** Whether the doubt has lasted long enough for peers to declare this member dead. */
   mayBeReplaced(): boolean {
-    return this.#state?.maySave === false && this.#points.clock.now() - this.#state.since > this.#points.suspicionMs
+    return this.#state?.maySave === false && this.#kind.now() - this.#state.since > this.#kind.points.suspicionMs
   }
 
   /** Greets the peers again and again, until the doubt is resolved or another pause restarts it. */
   async #resolve(pausedMs: number): Promise<void> {
-    const { knowsOwners, roster, servedWith, tokens, greetAll } = this.#setup
+    const { roster, servedWith, tokens, greetAll } = this.#setup
     if (servedWith() === undefined) return
     const { since = Number.POSITIVE_INFINITY, ...earlier } = this.#state ?? { pausedMs, tokens: tokens() }
     const state: State = {
-      since: Math.min(since, this.#points.clock.now() - pausedMs),
+      since: Math.min(since, this.#kind.now() - pausedMs),
       pausedMs: Math.max(earlier.pausedMs, pausedMs),
       tokens: earlier.tokens,
       maySave: false,
     }
     this.#state = state
-    for (let attempt = 0; await this.#backoff.wait(attempt); attempt++) {
-      const [knewOwners, greeted] = [knowsOwners(), roster()]
+    for (let attempt = 0; await this.#kind.backOff(attempt); attempt++) {
+      const [knewOwners, greeted] = [this.#knowsOwners(), roster()]
       const answers = await greetAll()
       if (this.#state !== state) return
       const heard = answers.filter((answer) => typeof answer === 'number')
       // Waiting for every peer would let one broken link keep all objects here unavailable.
       const isConclusive = greeted === roster() && !answers.includes(null) && 2 * heard.length >= answers.length
       const hasWitness = heard.some((token) => state.tokens.includes(token))
-      if (isConclusive && !hasWitness && state.pausedMs > this.#points.suspicionMs)
+      if (isConclusive && !hasWitness && state.pausedMs > this.#kind.points.suspicionMs)
         this.#holder.dropAll('this member was paused, and no peer from before is left to say whether it was replaced')
-      if (isConclusive && knewOwners && knowsOwners()) {
+      if (isConclusive && knewOwners && this.#knowsOwners()) {
         this.#state = undefined
         return
       }
@@ -92,9 +85,16 @@ export class Doubt {
     }
   }
 
+  /** False right after a pause, and while this member is cut off or has no quorum. */
+  #knowsOwners(): boolean {
+    return this.#kind.points.knowsOwners(this.#kind.tags)
+  }
+
   /** Whether a peer has been declared dead since this member last served. It may be serving behind a partition. */
   #hasLostPeers(): boolean {
     const { servedWith, roster } = this.#setup
-    return (servedWith() ?? []).some((name) => !roster().includes(name) && this.#cluster.member(name)?.state !== 'left')
+    return (servedWith() ?? []).some(
+      (name) => !roster().includes(name) && this.#kind.cluster.member(name)?.state !== 'left',
+    )
   }
 }

@@ -1,7 +1,7 @@
 // Receives the messages of outbox.ts, and calls their handlers in the order in which they were sent.
 import { messageOf } from '../base/errors.ts'
-import type { Membership } from '../membership/membership.ts'
 import { unpack } from '../membership/payloads.ts'
+import type { Kind } from './kind.ts'
 import { type Lease, type Objects, statusOf } from './objects.ts'
 import type { Redirect } from './router.ts'
 
@@ -32,17 +32,17 @@ export function channelOf(name: string): string {
 }
 
 export class Inbox<Item> {
-  readonly #name: string
+  readonly #kind: Kind
   readonly #objects: Objects<Item>
   readonly #handlers: ReadonlyMap<string, MessageHandlers<Item>[string]>
   /** By sender and round: resolves when the last message has reached its handler, or to the reason it was refused. */
   readonly #rounds = new Map<string, Promise<Redirect | undefined>>()
 
-  constructor(name: string, cluster: Membership, objects: Objects<Item>, handlers: MessageHandlers<Item>) {
-    this.#name = name
+  constructor(kind: Kind, objects: Objects<Item>, handlers: MessageHandlers<Item>) {
+    this.#kind = kind
     this.#objects = objects
     this.#handlers = new Map(Object.entries(handlers))
-    cluster.onMessage(channelOf(name), (envelope: Envelope, { from }) => this.#receive(envelope, from))
+    kind.cluster.onMessage(channelOf(kind.name), (envelope: Envelope, { from }) => this.#receive(envelope, from))
   }
 
   async #receive([round, waitMs, packed]: Envelope, from: string): Promise<Reply> {
@@ -68,9 +68,9 @@ export class Inbox<Item> {
       return result === true ? {} : result
     }
     if (this.#handlers.has(message.name)) return this.#objects.acquire(message.key, waitMs)
-    const [kind, name] = [this.#name, message.name].map((text) => JSON.stringify(text))
+    const name = JSON.stringify(message.name)
     throw new Error(
-      `onePerKey ${kind} has no handler for ${name}. Check the name, and that all instances are up to date`,
+      `${this.#kind.title} has no handler for ${name}. Check the name, and that all instances are up to date`,
     )
   }
 

@@ -5,8 +5,7 @@
 //          ──more──►  ◄──keys that have closed──      a long poll, until the list is empty
 //
 // Nothing is ever added to a complete list, and in a cluster without changes, all lists are empty.
-import type { ExtensionPoints } from '../membership/extensions.ts'
-import type { Backoff } from './backoff.ts'
+import type { Kind } from './kind.ts'
 
 /** A long poll gets an empty page after this long. */
 export const POLL_MS = 5000
@@ -22,7 +21,6 @@ export interface Holder {
   /** Closes an object immediately, without saving it. */
   drop(key: string, reason: string): void
   dropAll(reason: string): void
-  warn(problem: string): void
 }
 
 interface FirstRequest {
@@ -71,20 +69,18 @@ export interface ListsSetup {
 export class Lists {
   /** The peer's list, once it's complete. */
   theirs: Set<string> | undefined
+  readonly #kind: Kind
   readonly #peer: string
-  readonly #points: ExtensionPoints
   readonly #holder: Holder
-  readonly #backoff: Backoff
   readonly #setup: ListsSetup
   #own: OwnList | undefined
   /** Counts the calls of `read` and `stop`. Each one ends the `read` before it. */
   #reads = 0
 
-  constructor(peer: string, points: ExtensionPoints, holder: Holder, backoff: Backoff, setup: ListsSetup) {
+  constructor(kind: Kind, peer: string, holder: Holder, setup: ListsSetup) {
+    this.#kind = kind
     this.#peer = peer
-    this.#points = points
     this.#holder = holder
-    this.#backoff = backoff
     this.#setup = setup
   }
 
@@ -92,13 +88,13 @@ export class Lists {
    *  but a complete list stays in force meanwhile. */
   async read(): Promise<void> {
     const read = ++this.#reads
-    const warnAt = this.#points.clock.now() + WARN_MS
+    const warnAt = this.#kind.now() + WARN_MS
     this.theirs = undefined
     await undefined // The caller may be in the middle of a protocol step.
     for (let attempt = 0; read === this.#reads; attempt++) {
-      if ((await this.#readOnce(read)) || !(await this.#backoff.wait(attempt))) return
-      if (this.theirs === undefined && this.#points.clock.now() > warnAt)
-        this.#holder.warn(`can't open objects until ${this.#peer} says which ones it has. Check that they can connect`)
+      if ((await this.#readOnce(read)) || !(await this.#kind.backOff(attempt))) return
+      if (this.theirs === undefined && this.#kind.now() > warnAt)
+        this.#kind.warn(`can't open objects until ${this.#peer} says which ones it has. Check that they can connect`)
     }
   }
 
@@ -119,7 +115,7 @@ export class Lists {
     for (const key of outdated) if (own.sent.has(key)) this.#holder.drop(key, `${this.#peer} has a newer copy`)
     if (own.rest === undefined && own.closed.length === 0)
       await new Promise<void>((resolve) => {
-        const cancel = this.#points.after(POLL_MS, resolve)
+        const cancel = this.#kind.points.after(POLL_MS, resolve)
         own.wake = () => resolve(cancel())
       })
     return this.#page(own)
@@ -150,7 +146,7 @@ export class Lists {
 
   /** Drops the local copies that are older than the peer's. Returns the keys for which the peer's copy is older. */
   #resolveDuplicates({ opened }: Page): string[] {
-    const now = this.#points.clock.now()
+    const now = this.#kind.now()
     const outdated: string[] = []
     for (const [key, ageMs] of opened) {
       const entry = this.#holder.entries.get(key)
@@ -162,7 +158,7 @@ export class Lists {
   }
 
   #page(own: OwnList): Page {
-    const now = this.#points.clock.now()
+    const now = this.#kind.now()
     const opened: [string, number][] = []
     let length = 0
     for (; own.rest !== undefined && length < PAGE_LENGTH; length += KEY_OVERHEAD) {

@@ -4,12 +4,10 @@
 // A queue sends in rounds. A round goes to one member, and has a window of messages in flight. Once that member has
 // refused a message, it refuses the rest of the round too (inbox.ts), and the next round begins with that message.
 import { RemoteError, TimeoutError, TransportError } from '../base/errors.ts'
-import { EXTENSIONS, type ExtensionPoints } from '../membership/extensions.ts'
-import type { Membership } from '../membership/membership.ts'
 import { packMessage } from '../membership/messages/message-frames.ts'
 import { maybeHandled } from '../membership/messages/outgoing-connections.ts'
-import type { Backoff } from './backoff.ts'
 import { channelOf, type Envelope, type Message, type Reply } from './inbox.ts'
+import type { Kind } from './kind.ts'
 import { WAIT_MS } from './objects.ts'
 import type { Redirect, Router } from './router.ts'
 
@@ -46,27 +44,21 @@ interface Queue {
 }
 
 export class Outbox {
-  readonly #name: string
-  readonly #cluster: Membership
-  readonly #points: ExtensionPoints
+  readonly #kind: Kind
   readonly #router: Router
-  readonly #backoff: Backoff
   readonly #queues = new Map<string, Queue>()
   #lastId: number
 
-  constructor(name: string, cluster: Membership, router: Router, backoff: Backoff) {
-    this.#name = name
-    this.#cluster = cluster
-    this.#points = cluster[EXTENSIONS]
+  constructor(kind: Kind, router: Router) {
+    this.#kind = kind
     this.#router = router
-    this.#backoff = backoff
-    this.#lastId = this.#points.random() // so that a restarted member doesn't repeat the ids of its rounds
+    this.#lastId = this.#kind.points.random() // so that a restarted member doesn't repeat the ids of its rounds
   }
 
   /** Resolves to the handler's result. Each call sends its own message, so that it stays in the caller's trace. */
   async send(message: Message, timeoutMs: number): Promise<unknown> {
     const { key } = message
-    const { clock } = this.#points
+    const { clock } = this.#kind.points
     const packed = packMessage(message, 'the message')
     const endsAt = clock.now() + timeoutMs
     const ticket: Ticket = {
@@ -84,8 +76,8 @@ export class Outbox {
       try {
         if (ticket.id < queue.delivered)
           throw new TransportError(`${this.#about(key)}: a later message overtook this one`)
-        reply = await this.#cluster
-          .send(round.to, channelOf(this.#name), envelope, { timeoutMs: leftMs })
+        reply = await this.#kind.cluster
+          .send(round.to, channelOf(this.#kind.name), envelope, { timeoutMs: leftMs })
           .catch(retryIfUnsent)
       } finally {
         ticket.round = undefined
@@ -106,7 +98,7 @@ export class Outbox {
 
   /** Queues a ticket unless it's queued already, and resolves when it may be sent. */
   #turn(key: string, ticket: Ticket, endsAt: number): Promise<[Queue, Round]> {
-    const { clock, after } = this.#points
+    const { clock, after } = this.#kind.points
     const known = this.#queues.get(key)
     const queue = known ?? { tickets: new Set<Ticket>(), bytes: 0, delivered: 0, wake() {} }
     return new Promise((resolve, reject) => {
@@ -166,18 +158,18 @@ export class Outbox {
         if (ticket.round === round) inFlight.push(ticket)
       }
       // Messages to a dead member only end with their timeout, which is too long for the others to wait.
-      const isDead = !isOpen && this.#cluster.member(to)?.state === 'dead'
+      const isDead = !isOpen && this.#kind.cluster.member(to)?.state === 'dead'
       if (isDead) for (const ticket of inFlight) this.#remove(queue, ticket)
       if (isDead || inFlight.length === 0) return round.hasDelivered || (round.refusal ?? '')
       await new Promise<unknown>((resolve) => {
         queue.wake = () => resolve(undefined)
-        if (inFlight.length < queue.tickets.size) void this.#backoff.wait(2).then(resolve)
+        if (inFlight.length < queue.tickets.size) void this.#kind.backOff(2).then(resolve)
       })
     }
   }
 
   #about(key: string): string {
-    return `onePerKey ${JSON.stringify(this.#name)}, key ${JSON.stringify(key.slice(0, 100))}`
+    return `${this.#kind.title}, key ${JSON.stringify(key.slice(0, 100))}`
   }
 }
 
