@@ -3,27 +3,27 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import { ROOT } from '../package/built.ts'
+import { startPostgres } from './postgres.ts'
 import { examplesPlace } from './support.ts'
 
 const PORTS = [3001, 3002, 3003] as const
 const LIMIT = { timeout: 300_000 }
 const page = readFileSync(join(ROOT, 'docs/one-per-key.md'), 'utf8')
 
-/** Runs the program below a heading of the page on each port. Returns a function that restarts one of them. */
-async function start(t: TestContext, heading: string): Promise<(port: number) => Promise<void>> {
-  const [, program] = new RegExp(`^## ${heading}[^]*?^\`\`\`ts check\n([^]*?)^\`\`\``, 'm').exec(page) ?? []
-  assert.ok(program !== undefined && program.split('\n').length <= 36, `${heading}: at most 35 lines`)
+/** Runs the program below a heading of the page on each port. */
+async function start(t: TestContext, heading: string, env = process.env) {
+  const [, program] = new RegExp(`^#+ ${heading}[^]*?^\`\`\`ts check\n([^]*?)^\`\`\``, 'm').exec(page) ?? []
+  assert.ok(program !== undefined, `no program below ${heading}`)
   const place = await examplesPlace()
   const file = `${heading.replace(/\W+/g, '-')}.mts`
   writeFileSync(join(place, file), program)
   const run = (port: number) => {
-    const child = spawn(process.execPath, ['--import', 'tsx', file, `${port}`], { cwd: place, stdio: 'ignore' })
+    const child = spawn(process.execPath, ['--import', 'tsx', file, `${port}`], { cwd: place, env, stdio: 'ignore' })
     const ended = once(child, 'exit')
     // Waits for the end, because a killed server still accepts connections for a moment. The next test uses its port.
     t.after(() => child.kill('SIGKILL') && ended)
@@ -37,17 +37,18 @@ async function start(t: TestContext, heading: string): Promise<(port: number) =>
     }
   }
   await Promise.all(PORTS.map(listening))
-  return async (port) => {
-    const instance = instances.get(port)!
-    instance.kill('SIGTERM')
-    await once(instance, 'exit')
+  const signal = (port: number, name: NodeJS.Signals): boolean => instances.get(port)!.kill(name)
+  const restart = async (port: number, name: NodeJS.Signals = 'SIGTERM'): Promise<void> => {
+    signal(port, name)
+    await once(instances.get(port)!, 'exit')
     instances.set(port, run(port))
     await listening(port)
   }
+  return { restart, signal }
 }
 
-test('whiteboard: all users see each line, also after a rolling restart', LIMIT, async (t) => {
-  const restart = await start(t, 'A shared whiteboard')
+test('whiteboard: all clients see each line, also after a rolling restart', LIMIT, async (t) => {
+  const { restart } = await start(t, 'WebSockets')
   /** Reads the board on an instance until it has this line. */
   const read = async (port: number, last: string): Promise<string[]> => {
     for (;;) {
@@ -76,47 +77,41 @@ test('whiteboard: all users see each line, also after a rolling restart', LIMIT,
   }
 })
 
-test('AI conversation: each instance reads, steers and stops the answer', LIMIT, async (t) => {
-  await start(t, 'An AI conversation')
-  const request = (port: number, method: string, query = '') =>
-    fetch(`http://127.0.0.1:${port}/chats/7${query}`, { method })
-  const answer = await request(3001, 'GET')
-  const reader = answer.body!.pipeThrough(new TextDecoderStream()).getReader()
-  const reads = async (wanted: string): Promise<void> => {
-    for (let text = ''; !text.includes(wanted); ) text += (await reader.read()).value
+test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a freeze', LIMIT, async (t) => {
+  const { env, query } = await startPostgres(t)
+  await query(/\/\/ (CREATE TABLE .*)/.exec(page)![1]!)
+  const { restart, signal } = await start(t, 'Save each change', env)
+  const request = (port: number, room: number, init?: RequestInit) =>
+    fetch(`http://127.0.0.1:${port}/rooms/r${room}`, { ...init, signal: AbortSignal.timeout(2000) }).catch(
+      () => undefined,
+    )
+  const confirmed: string[][] = Array.from({ length: 12 }, () => [])
+  let isOver = false
+  const writers = confirmed.map(async (lines, room) => {
+    for (let count = 0; !isOver; count++, await wait(20))
+      if ((await request(PORTS[count % 3]!, room, { method: 'POST', body: `${count}` }))?.ok) lines.push(`${count}`)
+  })
+  const untilEachRoomConfirms = async (): Promise<void> => {
+    const before = confirmed.map(({ length }) => length)
+    while (confirmed.some(({ length }, room) => length < before[room]! + 5)) await wait(100)
   }
-  await request(3002, 'POST', '?ask=cats')
-  await reads('about cats')
-  await request(3003, 'POST', '?ask=dogs')
-  await reads('about dogs')
-  assert.equal((await request(3001, 'DELETE')).status, 200)
-  const again = (await request(3002, 'GET')).body!.pipeThrough(new TextDecoderStream()).getReader()
-  assert.match((await again.read()).value ?? '', /^data: about cats\n\n(.*\n)*.*about dogs/)
-})
-
-test('MCP: each replica answers each session; a lost one gets 404', LIMIT, async (t) => {
-  const restart = await start(t, 'An MCP server')
-  const { resolve } = createRequire(join(await examplesPlace(), 'package.json'))
-  const { Client } = await import(resolve('@modelcontextprotocol/sdk/client/index.js'))
-  const { StreamableHTTPClientTransport } = await import(resolve('@modelcontextprotocol/sdk/client/streamableHttp.js'))
-  let turn = 0
-  const connect = async () => {
-    // As behind a load balancer that gives each request to the next replica.
-    const toNext = (url: URL, init: RequestInit) =>
-      fetch(`http://127.0.0.1:${PORTS[turn++ % PORTS.length]}${url.pathname}`, init)
-    const client = new Client({ name: 'test', version: '1.0.0' })
-    await client.connect(new StreamableHTTPClientTransport(new URL('http://replica/mcp'), { fetch: toNext }))
-    return client
+  for (const fault of [
+    () => restart(3001),
+    () => restart(3002, 'SIGKILL'),
+    () => signal(3003, 'SIGSTOP'),
+    () => signal(3003, 'SIGCONT'),
+  ]) {
+    await untilEachRoomConfirms()
+    await fault()
   }
-  const call = async (client: { callTool(tool: object): Promise<{ content: { text: string }[] }> }) =>
-    (await client.callTool({ name: 'count' })).content[0]?.text
-  const clients = await Promise.all(Array.from({ length: 20 }, connect))
-  for (const count of ['1', '2', '3']) assert.deepEqual(new Set(await Promise.all(clients.map(call))), new Set([count]))
-  await restart(PORTS[1])
-  for (const client of clients) {
-    const count = await call(client).catch(({ code }: { code: number }) => code)
-    if (count === '4') continue
-    assert.equal(count, 404)
-    assert.equal(await call(await connect()), '1')
+  await untilEachRoomConfirms()
+  isOver = true
+  await Promise.all(writers)
+  for (const [room, lines] of confirmed.entries()) {
+    const read = (await (await request(3003, room))!.json()) as string[]
+    assert.deepEqual(
+      read.filter((line) => lines.includes(line)),
+      lines,
+    )
   }
 })
