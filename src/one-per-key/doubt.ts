@@ -74,8 +74,8 @@ export class Doubt {
       const heard = answers.filter((answer) => typeof answer === 'number')
       // Waiting for every peer would let one broken link keep all objects here unavailable.
       const isConclusive = greeted === roster() && !answers.includes(null) && 2 * heard.length >= answers.length
-      const hasWitness = heard.some((token) => state.tokens.includes(token))
-      if (isConclusive && !hasWitness && state.pausedMs > this.#kind.points.suspicionMs)
+      const lacksWitness = state.tokens.length > 0 && !heard.some((token) => state.tokens.includes(token))
+      if (isConclusive && lacksWitness && state.pausedMs > this.#kind.points.suspicionMs)
         this.#holder.dropAll('this member was paused, and no peer from before is left to say whether it was replaced')
       if (isConclusive && knewOwners && this.#knowsOwners()) {
         this.#state = undefined

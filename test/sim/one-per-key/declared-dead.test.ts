@@ -62,6 +62,7 @@ describe('a member that was paused but never declared dead keeps its objects', (
   const meanwhile: Record<string, [members: string[], pauseMs: number, act: (lab: Lab) => void]> = {
     'a peer crashes': [['a', 'b', 'c', 'd'], 4500, (lab) => lab.cluster.crash('d')],
     'its only peer crashes': [['a', 'b'], 3000, (lab) => lab.cluster.crash('b')],
+    'no other member has objects': [['a', 'gate'], 4700, () => {}],
     'it has lost the link to one peer': [['a', 'b', 'c'], 3000, (lab) => lab.cluster.cut('a', 'c')],
   }
   for (const [what, [members, pauseMs, act]] of Object.entries(meanwhile))
