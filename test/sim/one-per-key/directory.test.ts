@@ -166,12 +166,14 @@ describe('what it costs', () => {
     await lab.cluster.close()
   })
 
-  it('a leave sends no list of its objects', async () => {
-    const lab = await Lab.start(['a', 'b', 'c'])
+  it('a leave sends no list of its objects, even if they are older than its peers', async () => {
+    const lab = await Lab.start(['a'])
     await lab.add(
       'a',
       keys(60).map((key) => key.padEnd(1000, 'x')),
     )
+    await lab.cluster.start(['b', 'c'])
+    await lab.cluster.run(1000)
     const { streams } = lab.cluster.simulation.network.traffic
     const before = streams.bytes
     await lab.finish(lab.leave('a'))
