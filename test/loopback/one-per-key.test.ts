@@ -29,7 +29,7 @@ const seen: string[] = []
 const sockets = new WebSocketServer({ noServer: true })
 const forbidden = Object.assign(new Error('not for you'), { status: 403 })
 
-/** A room adds each text to its list. The last part of the path selects another behaviour. */
+/** A room appends each request body to its list. The last part of the path selects another behaviour. */
 function roomsOf(cluster: Membership, at: string) {
   return onePerKey(cluster, 'room', {
     open(id, signal) {
@@ -177,7 +177,7 @@ it('a message has types and reaches the room, and a crashed instance is replaced
   assert.equal((await two.rooms.send(key, 'where')) satisfies string, 'one')
   // @ts-expect-error: no such message
   await assert.rejects(two.rooms.send(key, 'toString'), /no handler/)
-  // @ts-expect-error: the payload is a text
+  // @ts-expect-error: the payload is a string
   await assert.rejects(two.rooms.send('missing', 'add', 7), { code: 'ERR_REMOTE', status: 404 })
   await one.cluster.close()
   assert.equal(await two.rooms.send(key, 'where'), 'two')
@@ -213,7 +213,7 @@ it('if the promise for the data rejects, the client gets its status, and `open` 
   assert.match(await response.text(), /"user":"ada"/)
 })
 
-it('a request that is passed on contains no second one, and arrives unchanged', LIMIT, async () => {
+it("a forwarded request arrives unchanged, and can't smuggle in a second one", LIMIT, async () => {
   const [key, , two] = await start('one', 'two')
   const post = [`POST /${key} HTTP/1.1`, 'Host: a', 'Connection: close']
   assert.match(await send(two, ...post, 'Transfer-Encoding: chunked', '', '3', 'abc', '0', '', ''), /\["abc"\]/)
@@ -245,14 +245,18 @@ it('if the body of a response fails, the client notices it, and the request is n
   assert.equal(seen.length, 4)
 })
 
-it('if the client goes, the signal of the request is aborted, and the response is cancelled', LIMIT, async () => {
-  const [key] = await start('one', 'two')
-  for (const way of ways()) {
-    seen.length = 0
-    await (await way(`/${key}/stream`)).body?.cancel()
-    while (!seen.includes('abort') || !seen.includes('cancel')) await wait(10)
-  }
-})
+it(
+  'if the client disconnects, the signal of the request is aborted, and the response is cancelled',
+  LIMIT,
+  async () => {
+    const [key] = await start('one', 'two')
+    for (const way of ways()) {
+      seen.length = 0
+      await (await way(`/${key}/stream`)).body?.cancel()
+      while (!seen.includes('abort') || !seen.includes('cancel')) await wait(10)
+    }
+  },
+)
 
 it('when an instance leaves, event streams for GET end, and other responses are completed', LIMIT, async () => {
   const [key, one] = await start('one', 'two')

@@ -1,5 +1,5 @@
-// A request on its way to an object, and the way back for its response. It comes from one of four places, and the other
-// files treat all of them alike:
+// An HTTP request and its response, behind one interface. It can come from four places, and the other files treat them
+// all alike:
 //
 //   fetch ──────────┐                ┌──► the handler, if this member has the object
 //   forward ────────┼──► Exchange ───┤
@@ -15,37 +15,37 @@ export type NodeRequest = IncomingMessage | Http2ServerRequest
 export type NodeResponse = ServerResponse | Http2ServerResponse
 export type HeaderList = [name: string, value: string][]
 
-/** All of a request except its body. */
+/** Everything about a request except its body. */
 export interface Head {
-  /** `used` if the application has read the body before. */
+  /** `used` if the application has already read the body. */
   readonly body: 'none' | 'unread' | 'used'
   readonly method: string
-  /** For an upgrade, as the client has sent it. Otherwise a complete URL. */
+  /** For an upgrade, the URL as the client sent it. Otherwise an absolute URL. */
   readonly url: string
   readonly headers: HeaderList
 }
 
-/** These headers are about one connection, so the response of a handler cannot set them. */
-const CONNECTION_HEADERS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'trailer'])
-/** A `Response` with one of these statuses cannot have a body. */
-const EMPTY_STATUSES = new Set([204, 205, 304])
-/** `new URL` changes such a path. So the handler would see another path than the application has allowed. */
+/** These describe a single connection, so a handler's response can't set them. */
+const HOP_BY_HOP_HEADERS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'trailer'])
+/** A `Response` with one of these statuses can't have a body. */
+const NULL_BODY_STATUSES = new Set([204, 205, 304])
+/** `new URL` normalizes these paths, so the handler would see a different one than the application authorized. */
 const AMBIGUOUS_PATH = /\\|\/(\.|%2e){1,2}(\/|$)/i
 
 export abstract class Exchange implements Use {
-  /** The body of the request, or what the client sends after an upgrade. */
+  /** The request body, or what the client sends after an upgrade. */
   abstract readonly input: Readable
-  /** The body of the response, or what the client receives after an upgrade. */
+  /** The response body, or what the client receives after an upgrade. */
   abstract readonly output: Writable
-  /** True if the response is complete, or the client has disconnected. */
+  /** True once the response is complete or the client has disconnected. */
   isClosed = false
   readonly #listeners: (() => void)[] = []
 
-  /** @throws an error with a `status` if no handler can get this request */
+  /** @throws an error with a `status` if the request is malformed */
   abstract head(): Head
-  /** Ends this exchange now if it would not end by itself. Its client must connect again. */
+  /** Ends a WebSocket or an event stream, which would never finish by itself. The client has to reconnect. */
   abstract end(): void
-  /** Responds with this status and no body. If it is too late for a status, closes the connection. */
+  /** Responds with this status and no body. If it's too late for that, aborts the response. */
   abstract fail(status: number): void
 
   destroy(): void {
@@ -63,7 +63,7 @@ export abstract class Exchange implements Use {
   }
 }
 
-/** An exchange with a response. */
+/** An ordinary request, as opposed to an upgrade. */
 export abstract class Call extends Exchange {
   #hasResponded = false
   #isEnding = false
@@ -71,22 +71,22 @@ export abstract class Call extends Exchange {
 
   protected abstract writeHead(status: number, headers: HeaderList, isEventStream: boolean): void
 
-  /** @param method of the request */
+  /** @param method the request's method */
   respond(status: number, headers: HeaderList, body?: Readable, method?: string): void {
     body?.on('error', () => this.fail(502))
     if (this.#hasResponded || this.isClosed) return void body?.destroy()
     const isEventStream = headers.some(([name, value]) => name === 'content-type' && /^text\/event-stream/i.test(value))
-    const passed = headers.filter(([name]) => !CONNECTION_HEADERS.has(name))
+    const endToEnd = headers.filter(([name]) => !HOP_BY_HOP_HEADERS.has(name))
     this.onClose(() => body?.destroy())
     this.#hasResponded = true
     try {
-      this.writeHead(status, passed, isEventStream)
+      this.writeHead(status, endToEnd, isEventStream)
     } catch {
-      return void this.destroy() // Node.js refuses a header, or the application has responded itself.
+      return void this.destroy() // Node.js rejected a header, or the application has already responded.
     }
     if (body === undefined) return void this.output.end()
     body.pipe(this.output)
-    // Its client connects again. An event stream in response to POST is a result, as in MCP, so it gets time to end.
+    // An EventSource reconnects. But an event stream that answers a POST carries a result, as in MCP, so it may finish.
     if (isEventStream && method === 'GET') this.#eventStream = body
     if (this.#isEnding) this.end()
   }
@@ -102,7 +102,7 @@ export abstract class Call extends Exchange {
   }
 }
 
-/** A request of `node:http` or `node:http2`. */
+/** A request from `node:http` or `node:http2`. */
 export class NodeCall extends Call {
   readonly input: NodeRequest
   readonly output: ServerResponse
@@ -112,11 +112,11 @@ export class NodeCall extends Call {
     this.input = request
     this.output = response as ServerResponse
     const { socket } = request
-    // If the client has sent several requests at once, only the first response emits `close` when the client goes.
+    // With pipelining, only the first response emits `close` when the client disconnects.
     for (const emitter of [this.output, socket]) emitter.once('close', this.close)
     this.onClose(() => {
       socket.off('close', this.close)
-      request.unpipe().resume() // The client sends the rest of this request before the next one.
+      request.unpipe().resume() // The connection's next request is stuck behind the unread body.
     })
     if (socket.destroyed || response.writableEnded) this.close()
   }
@@ -124,16 +124,16 @@ export class NodeCall extends Call {
   head(): Head {
     const { method = 'GET', url: target = '', headers, socket, readableDidRead } = this.input
     const [, path = '', query = ''] = /^(?:https?:\/\/[^/?#]*)?([^?#]*)([^#]*)/i.exec(target) ?? []
-    if (!path.startsWith('/') || AMBIGUOUS_PATH.test(path)) throw withStatus(400, 'the path is not valid')
+    if (!path.startsWith('/') || AMBIGUOUS_PATH.test(path)) throw withStatus(400, 'the path is malformed')
     const url = new URL(`${'encrypted' in socket ? 'https' : 'http'}://localhost${path}${query}`)
     url.host = `${headers[':authority'] ?? headers.host ?? ''}`
-    const body = isRepeatable(method) ? 'none' : readableDidRead ? 'used' : 'unread'
-    return { method, url: url.href, headers: listOf(this.input), body }
+    const body = isRetryable(method) ? 'none' : readableDidRead ? 'used' : 'unread'
+    return { method, url: url.href, headers: headersOf(this.input), body }
   }
 
   protected writeHead(status: number, headers: HeaderList, isEventStream: boolean): void {
     const { output } = this
-    // Headers that middleware has set stay, unless the handler has set them too.
+    // Headers from middleware are kept unless the handler overrides them. Cookies are merged.
     for (const [name, value] of headers)
       output.setHeader(name, name === 'set-cookie' ? [output.getHeader(name) ?? [], value].flat().map(String) : value)
     output.writeHead(status)
@@ -141,7 +141,7 @@ export class NodeCall extends Call {
   }
 }
 
-/** A `Request` that gets a `Response`. */
+/** A request from `OnePerKey.fetch`. */
 export class FetchCall extends Call {
   readonly input: Readable
   readonly output: PassThrough = new PassThrough()
@@ -170,18 +170,18 @@ export class FetchCall extends Call {
   }
 
   protected writeHead(status: number, headers: HeaderList): void {
-    const isEmpty = EMPTY_STATUSES.has(status)
+    const isEmpty = NULL_BODY_STATUSES.has(status)
     if (isEmpty) this.output.resume()
     this.#resolve(new Response(isEmpty ? null : webStreamOf(this.output), { status, headers }))
   }
 }
 
-/** A socket whose client asks for another protocol, such as WebSocket. */
+/** A request to switch protocols, typically to WebSocket. */
 export class Upgrade extends Exchange {
   readonly input: Socket
   readonly output: Socket
   readonly #request: IncomingMessage
-  /** What had been written before this exchange began. */
+  /** A keep-alive connection may have carried earlier responses. */
   readonly #writtenBefore: number
 
   constructor(request: IncomingMessage, socket: Duplex, first: Uint8Array) {
@@ -196,10 +196,10 @@ export class Upgrade extends Exchange {
 
   head(): Head {
     const { method = 'GET', url = '' } = this.#request
-    return { method, url, headers: listOf(this.#request), body: 'none' }
+    return { method, url, headers: headersOf(this.#request), body: 'none' }
   }
 
-  /** What the application has written still reaches the client, for example a close frame. */
+  /** Flushes pending writes first, such as a close frame. */
   end(): void {
     this.output.destroySoon()
   }
@@ -213,8 +213,8 @@ export class Upgrade extends Exchange {
   }
 }
 
-/** Whether a request can be sent again after its instance has failed, according to HTTP. */
-export function isRepeatable(method: string): boolean {
+/** Whether it's harmless to send a request again when it may already have been handled. */
+export function isRetryable(method: string): boolean {
   return method === 'GET' || method === 'HEAD'
 }
 
@@ -222,7 +222,7 @@ export function withStatus(status: number, message: string): Error {
   return Object.assign(new Error(message), { status })
 }
 
-/** `Readable.toWeb` of Node.js 20 can throw an uncaught error if its reader cancels. */
+/** Replaces `Readable.toWeb`, which on Node.js 20 can throw an uncaught error when its reader cancels. */
 export function webStreamOf(source: Readable): ReadableStream<Uint8Array> {
   const chunks = source[Symbol.asyncIterator]()
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -233,8 +233,8 @@ export function webStreamOf(source: Readable): ReadableStream<Uint8Array> {
   return new ReadableStream({ pull, cancel: () => void source.destroy() }, { highWaterMark: 0 })
 }
 
-/** Includes what middleware has changed. The names that begin with a colon belong to HTTP/2. */
-function listOf({ headers }: NodeRequest): HeaderList {
+/** Returns the headers as middleware left them, without HTTP/2's pseudo-headers. */
+function headersOf({ headers }: NodeRequest): HeaderList {
   const all = Object.entries(headers).filter(([name, value]) => value !== undefined && !name.startsWith(':'))
   return all.map(([name, value]) => [name, [value].flat().join(', ')])
 }

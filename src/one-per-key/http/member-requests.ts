@@ -1,13 +1,13 @@
-// Requests between members. They use the port of the member, and TLS with a key that both derive from the key of the
-// cluster. So there is no other port, no certificate, and no header that a client could forge.
+// Forwards requests between members. They use the gossip port, and TLS with a pre-shared key (PSK) that's derived from
+// the secret key. So there's no extra port, no certificate, and no header that a client could forge.
 //
-//   first member ──head──► other member: does it have the object?
-//                ◄──100─── yes ──body──►  ◄──response──
-//                ◄──101─── yes, for an upgrade. Then bytes pass in both directions
-//                ◄──421─── no: the name of the member that has it
+//   forwarder ──head──► peer: does it have the object?
+//             ◄──100─── yes ──body──►  ◄──response──
+//             ◄──101─── yes, for an upgrade. From here on, the connection is a tunnel
+//             ◄──421─── no, with the name of the member to try next
 //
-// The heads of the request and of the response travel as JSON in one header, and the bodies in chunks. So nothing that
-// a client or a handler sends decides where a message ends, and all clients can share the connections.
+// The request and response heads travel as JSON in one header, and bodies are chunked. So neither a client nor a handler
+// controls where a message ends, which rules out request smuggling on the connections that all clients share.
 import { hkdfSync } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Agent, createServer, request as newRequest, type RequestOptions, type Server } from 'node:https'
@@ -20,23 +20,24 @@ import type { Membership } from '../../membership/membership.ts'
 import type { Member } from '../../serf/members.ts'
 import { type Address, parseAddress } from '../../wire/address.ts'
 import type { Redirect } from '../router.ts'
-import { Call, type Exchange, type Head, type HeaderList, isRepeatable, NodeCall, Upgrade } from './exchange.ts'
+import { Call, type Exchange, type Head, type HeaderList, isRetryable, NodeCall, Upgrade } from './exchange.ts'
 
-export interface PassedRequest extends Head {
+/** What the member with the object needs to know about a request. */
+export interface Envelope extends Head {
   /** The name of the `OnePerKey`. */
   readonly name: string
   readonly key: string
-  /** The member that the client has reached. */
+  /** The member that the client is connected to. */
   readonly from: string
-  /** The data of the application, as JSON. */
+  /** The application's `data`, as JSON. */
   readonly data: string | undefined
 }
 
-/** Handles a request that this member has accepted. Must be called, because it holds the object open.
+/** Handles a request that this member has accepted. It must be called, or the object's lease is never released.
  *  @param sent resolves when the handler may run */
 export type Handle = (exchange: Exchange, sent?: Promise<unknown>) => void
 
-type Receiver = (passed: PassedRequest) => Promise<Handle | Redirect>
+type Receiver = (envelope: Envelope) => Promise<Handle | Redirect>
 
 const TLS = {
   ciphers: 'ECDHE-PSK-CHACHA20-POLY1305',
@@ -46,26 +47,26 @@ const TLS = {
   maxVersion: 'TLSv1.2',
 } as const
 const HANDSHAKE_MS = 10_000
-/** The maximum number of inbound connections without a complete handshake. Above that, the oldest one is closed. */
+/** How many inbound handshakes can be in progress. Beyond that, the oldest one is aborted. */
 const MAX_HANDSHAKES = 128
-/** The maximum number of outbound connections to one member without a complete handshake. */
-const MAX_DIALLING = 16
-/** Enough for the largest data, as JSON in JSON in base64. */
+/** How many outbound handshakes with one peer can be in progress. */
+const MAX_CONNECTING = 16
+/** Enough for the largest `data`, after it has been encoded as JSON twice and then as base64. */
 const MAX_HEADER_BYTES = 4 * 1_048_576
 const HEADER = 'rollcall'
 const UPGRADE = { connection: 'upgrade', upgrade: 'rollcall' }
 
-/** A request that another member handles. */
-interface Passing {
+/** A request that's been forwarded to a peer. */
+interface Forwarded {
   readonly to: string
   readonly exchange: Exchange
-  /** Gives up the other member. */
+  /** Stops waiting for the peer. */
   abort(): void
 }
 
-/** Begins only a few handshakes with one member at a time, because a member closes connections above its limit. */
+/** Queues new connections, so that a burst doesn't exceed the peer's `MAX_HANDSHAKES`. */
 class MemberAgent extends Agent {
-  /** By address: the connections that are in their handshake, followed by those that wait for it. */
+  /** By address: the connections whose handshake is in progress, followed by those that are waiting. */
   readonly #queues = new Map<string, (() => void)[]>()
 
   override createConnection(options: RequestOptions, done?: (error: Error | null, socket: Duplex) => void): undefined {
@@ -77,12 +78,12 @@ class MemberAgent extends Agent {
         socket.off('secureConnect', next).off('close', next)
         queue.splice(queue.indexOf(connect), 1)
         if (queue.length === 0) this.#queues.delete(address)
-        queue[MAX_DIALLING - 1]?.()
+        queue[MAX_CONNECTING - 1]?.()
       }
       done?.(null, socket.on('secureConnect', next).on('close', next))
     }
     this.#queues.set(address, queue)
-    if (queue.push(connect) <= MAX_DIALLING) connect()
+    if (queue.push(connect) <= MAX_CONNECTING) connect()
   }
 }
 
@@ -94,17 +95,17 @@ export class MemberRequests {
     ...TLS,
     keepAlive: true,
     pskCallback: () => this.#keys()[0] ?? null,
-    // If a request had this option, Node.js 24 would not use its connection again.
+    // Set here, because Node.js 24 doesn't reuse the connection of a request that has this option.
     checkServerIdentity: () => undefined,
   })
   readonly #receivers = new Map<string, Receiver>()
-  readonly #passing = new Set<Passing>()
-  /** The requests of other members, with the names of these members. */
+  readonly #forwarded = new Set<Forwarded>()
+  /** Requests from peers, each with the peer's name. */
   readonly #received = new Map<Exchange, string>()
-  /** The inbound connections without a complete handshake, by the address and port of the other side. */
+  /** Inbound connections whose handshake is in progress, by remote address and port. */
   readonly #handshakes = new Map<string, Socket>()
 
-  /** @throws OptionsError if the cluster needs a key, or this runtime does not support these connections */
+  /** @throws OptionsError if `secretKey` is missing, or this runtime doesn't support the cipher */
   static of(cluster: Membership): MemberRequests {
     if (!instances.has(cluster)) instances.set(cluster, new MemberRequests(cluster))
     return instances.get(cluster) as MemberRequests
@@ -113,30 +114,35 @@ export class MemberRequests {
   private constructor(cluster: Membership) {
     this.#points = cluster[EXTENSIONS]
     if (this.#points.security.keyring === undefined && !this.#points.isLoopback) {
-      const reason = 'anyone who reaches the port of this member could join, and receive the requests of your users'
-      throw new OptionsError('secretKey', undefined, '', `requests to objects need the option secretKey: ${reason}`)
+      const reason = "anyone who can reach this member's port could join and receive your users' requests"
+      throw new OptionsError(
+        'secretKey',
+        undefined,
+        '',
+        `set secretKey to use onePerKey with HTTP. Without it, ${reason}`,
+      )
     }
     if (!getCiphers().includes(TLS.ciphers.toLowerCase())) {
-      const problem = `requests to objects need TLS with ${TLS.ciphers}, which this runtime does not have`
+      const problem = `onePerKey forwards HTTP requests with the TLS cipher ${TLS.ciphers}, which this runtime lacks. Use Node.js`
       throw new OptionsError('fetch', undefined, '', problem)
     }
     const server = this.#createServer()
     this.#points.onTls((socket) => this.#accept(socket as Socket, server))
-    // A suspected member keeps its objects, so its connections stay until it is dead.
+    // A suspect keeps its objects, so its connections stay open until it's declared dead.
     cluster.on('member-dead', ({ member }) => {
-      for (const { to, abort } of this.#passing) if (to === member.name) abort()
-      // Otherwise, the clients of a member that hangs would keep their objects open.
+      for (const { to, abort } of this.#forwarded) if (to === member.name) abort()
+      // Otherwise the clients of a hung peer would keep their objects open.
       for (const [exchange, from] of this.#received) if (from === member.name) exchange.destroy()
     })
     this.#points.onLeave(() => {
-      const ended = Array.from(this.#passing, ({ exchange }) => {
+      const ended = Array.from(this.#forwarded, ({ exchange }) => {
         exchange.end()
         return new Promise<void>((resolve) => exchange.onClose(resolve))
       })
       return Promise.all(ended)
     })
     cluster.once('closed', () => {
-      for (const { exchange } of this.#passing) exchange.destroy()
+      for (const { exchange } of this.#forwarded) exchange.destroy()
       this.#agent.destroy()
     })
   }
@@ -145,19 +151,16 @@ export class MemberRequests {
     this.#receivers.set(name, receiver)
   }
 
-  /** Passes a request to another member, and its response to the client. Resolves to true when that member has accepted
-   *  the request, or to the name of the member that has the object. Resolves to false if the request can be sent
-   *  again. */
-  pass(to: Member, passed: PassedRequest, exchange: Exchange): Promise<boolean | string> {
-    // A request that must not be handled twice waits until the other member has accepted it.
-    const waits = exchange instanceof Call && !isRepeatable(passed.method)
-    const { host, port } = parseAddress(to.address) as Address
+  /** Forwards a request to a peer, and relays the response. Resolves to true once the peer has accepted the request, to
+   *  a member's name if the peer redirects it, or to false if it's safe to retry. */
+  forward(to: Member, envelope: Envelope, exchange: Exchange): Promise<boolean | string> {
+    // For at-most-once delivery, the body is held back until the peer has accepted the request.
+    const isAtMostOnce = exchange instanceof Call && !isRetryable(envelope.method)
     const options: RequestOptions = {
-      host,
-      port,
+      ...(parseAddress(to.address) as Address),
       agent: this.#agent,
-      method: waits ? 'POST' : 'GET',
-      headers: { [HEADER]: encode(passed), ...(exchange instanceof Upgrade && UPGRADE) },
+      method: isAtMostOnce ? 'POST' : 'GET',
+      headers: { [HEADER]: encode(envelope), ...(exchange instanceof Upgrade && UPGRADE) },
       maxHeaderSize: MAX_HEADER_BYTES,
     }
     return new Promise((resolve) => {
@@ -168,24 +171,24 @@ export class MemberRequests {
         if (!isAccepted) forget()
         resolve(result)
       }
-      // After the other member has accepted the request, it may have handled it. So it is not sent again.
+      // Once the peer has accepted the request, it may have handled it, so there's no retry.
       const abort = (): void => (isAccepted ? exchange.destroy() : settle(false))
-      const passing = { to: to.name, exchange, abort }
+      const forwarded = { to: to.name, exchange, abort }
       const forget = (): void => {
-        this.#passing.delete(passing)
+        this.#forwarded.delete(forwarded)
         outgoing.destroy()
       }
-      this.#passing.add(passing)
+      this.#forwarded.add(forwarded)
       outgoing.on('error', abort)
       outgoing.once('continue', () => {
         settle(true)
-        if (passed.body === 'unread') exchange.input.pipe(outgoing)
-        else if (waits) outgoing.end()
+        if (envelope.body === 'unread') exchange.input.pipe(outgoing)
+        else if (isAtMostOnce) outgoing.end()
       })
       outgoing.once('response', (response) => {
         const head = decode(response) as string | [number, HeaderList] | undefined
         if (typeof head === 'string') settle(head)
-        else if (head !== undefined && exchange instanceof Call) exchange.respond(...head, response, passed.method)
+        else if (head !== undefined && exchange instanceof Call) exchange.respond(...head, response, envelope.method)
         else abort()
       })
       outgoing.once('upgrade', (response, socket, first) => {
@@ -196,7 +199,7 @@ export class MemberRequests {
         exchange.input.pipe(socket).pipe(exchange.output)
       })
       exchange.onClose(() => settle(false))
-      if (waits) outgoing.flushHeaders()
+      if (isAtMostOnce) outgoing.flushHeaders()
       else outgoing.end()
     })
   }
@@ -209,15 +212,14 @@ export class MemberRequests {
     server.emit('connection', socket)
   }
 
-  /** The server for the requests of other members. It does not listen: the transport of this member passes the
-   *  connections to it. */
+  /** Creates the server for requests from peers. It doesn't listen, because its connections come from the transport. */
   #createServer(): Server {
     const receive = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const call = new MemberCall(request, response)
       const handle = await this.#find(request)
       if (typeof handle === 'string') return void response.writeHead(421, { [HEADER]: encode(handle) }).end()
       response.writeContinue()
-      // Until the body begins or ends, the first member may not have seen 100, and may send the request elsewhere.
+      // Until the body starts, the forwarder may have missed the 100, and may retry the request elsewhere.
       handle(call, request.method === 'GET' ? undefined : new Promise((sent) => request.once('readable', sent)))
     }
     const upgrade = async (request: IncomingMessage, socket: Duplex): Promise<void> => {
@@ -242,21 +244,21 @@ export class MemberRequests {
       })
   }
 
-  /** As `Receiver`. Resolves to an empty name if no member is known to have the object. */
+  /** Asks the request's `Receiver`. If there's none, tells the forwarder to try again later. */
   async #find(request: IncomingMessage): ReturnType<Receiver> {
-    const passed = decode(request) as PassedRequest | undefined
-    if (typeof passed?.key !== 'string') return ''
-    const receiver = this.#receivers.get(passed.name)
-    const handle = (await receiver?.(passed).catch(() => '')) ?? ''
+    const envelope = decode(request) as Envelope | undefined
+    if (typeof envelope?.key !== 'string') return ''
+    const receiver = this.#receivers.get(envelope.name)
+    const handle = (await receiver?.(envelope).catch(() => '')) ?? ''
     if (typeof handle === 'string') return handle
     return (exchange, sent) => {
-      this.#received.set(exchange, passed.from)
+      this.#received.set(exchange, envelope.from)
       exchange.onClose(() => this.#received.delete(exchange))
       handle(exchange, sent)
     }
   }
 
-  /** The keys for TLS, one for each key of the cluster. The first one is for new connections. */
+  /** Returns a PSK for each key in the keyring. Outbound connections use the first, which is the primary key. */
   #keys() {
     const { keyring, label } = this.#points.security
     return (keyring?.keys ?? [new Uint8Array(0)]).map((key) => {
@@ -267,7 +269,7 @@ export class MemberRequests {
   }
 }
 
-/** A request that another member has passed to this one. */
+/** A request that a peer has forwarded to this member. */
 class MemberCall extends NodeCall {
   protected override writeHead(status: number, headers: HeaderList, isEventStream: boolean): void {
     super.writeHead(200, [[HEADER, encode([status, headers])]], isEventStream)

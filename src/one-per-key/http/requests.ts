@@ -1,5 +1,5 @@
-// Brings a request to the object of its key: calls the handler if this member has the object, and otherwise passes the
-// request to the member that has it. The handler gets a copy in both cases, so it cannot tell where the client is.
+// Routes a request to its object: calls the handler if the object is here, and otherwise forwards the request to the
+// member that has it. The handler gets a copy either way, so it behaves the same whichever instance the client reached.
 import { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, PassThrough, Readable } from 'node:stream'
@@ -8,20 +8,20 @@ import { EXTENSIONS } from '../../membership/extensions.ts'
 import type { Membership } from '../../membership/membership.ts'
 import { type Lease, type Objects, statusOf } from '../objects.ts'
 import type { Redirect, Router } from '../router.ts'
-import { Call, type Exchange, type Head, isRepeatable, webStreamOf, withStatus } from './exchange.ts'
-import { type Handle, MemberRequests, type PassedRequest } from './member-requests.ts'
+import { Call, type Exchange, type Head, isRetryable, webStreamOf, withStatus } from './exchange.ts'
+import { type Envelope, type Handle, MemberRequests } from './member-requests.ts'
 
-/** How long a request waits for an instance to take it. */
+/** How long a request isAtMostOnce for an instance to accept it. */
 const REACH_MS = 15_000
 const MAX_KEY_LENGTH = 1000
 const MAX_DATA_BYTES = 1_048_576
 
-/** The handlers run on the instance that has the object. If one throws, the client gets the `status` of the error, or
+/** The handlers run on the instance that has the object. If one throws, the client gets the error's `status`, or
  *  500. */
 export interface RequestHandlers<Item, Data> {
-  /** Handles the requests of `fetch` and `forward`. */
+  /** Handles requests from `fetch` and `forward`. */
   readonly fetch?: ((item: Item, request: Request, data: Data) => Response | Promise<Response>) | undefined
-  /** Handles the WebSockets of `upgrade`, as a listener for the event `upgrade` of a server does. */
+  /** Handles WebSockets from `upgrade`, like a listener for a server's `upgrade` event. */
   readonly upgrade?:
     | ((item: Item, request: IncomingMessage, socket: Duplex, head: Buffer, data: Data) => unknown)
     | undefined
@@ -34,7 +34,7 @@ export class Requests<Item, Data> {
   readonly #objects: Objects<Item> | undefined
   readonly #handlers: RequestHandlers<Item, Data>
 
-  /** @param objects absent if this member has none */
+  /** @param objects absent if this member only forwards */
   constructor(
     name: string,
     cluster: Membership,
@@ -47,47 +47,50 @@ export class Requests<Item, Data> {
     this.#router = router
     this.#objects = objects
     this.#handlers = handlers
-    if (handlers.fetch ?? handlers.upgrade) MemberRequests.of(cluster).receive(name, (passed) => this.#admit(passed))
+    if (handlers.fetch ?? handlers.upgrade)
+      MemberRequests.of(cluster).receive(name, (envelope) => this.#admit(envelope))
   }
 
-  /** Resolves when the request has reached its object, or has got a status instead. Never rejects. */
+  /** Resolves when the request has reached its object, or has been answered with an error status. Never rejects. */
   async send(key: unknown, exchange: Exchange, data: unknown): Promise<void> {
     const [name, cluster] = [this.#name, this.#cluster]
     const { clock } = cluster[EXTENSIONS]
     try {
       const json: string | undefined = JSON.stringify(await data)
-      if (Buffer.byteLength(json ?? '') > MAX_DATA_BYTES) throw withStatus(413, 'the data is too large')
-      if (typeof (key ?? '') !== 'string') throw withStatus(500, 'the key must be a text')
-      if (typeof key !== 'string' || key === '' || key.length > MAX_KEY_LENGTH) throw withStatus(404, 'no key')
-      const passed: PassedRequest = { ...exchange.head(), name, key, from: cluster.local.name, data: json }
+      if (Buffer.byteLength(json ?? '') > MAX_DATA_BYTES) throw withStatus(413, 'data is larger than 1 MiB')
+      if (typeof (key ?? '') !== 'string')
+        throw withStatus(500, `the key must be a string, but its type is ${typeof key}`)
+      if (typeof key !== 'string' || key === '' || key.length > MAX_KEY_LENGTH)
+        throw withStatus(404, 'the key is missing or too long')
+      const envelope: Envelope = { ...exchange.head(), name, key, from: cluster.local.name, data: json }
       const endsAt = clock.now() + REACH_MS
       const isOver = (): boolean => {
-        if (clock.now() >= endsAt) throw new TimeoutError(`no instance took it within ${REACH_MS / 1000} s`)
+        if (clock.now() >= endsAt) throw new TimeoutError(`no instance accepted it within ${REACH_MS / 1000} s`)
         return exchange.isClosed
       }
-      await this.#router.reach(key, (to) => this.#attempt(to, passed, exchange), isOver)
+      await this.#router.reach(key, (to) => this.#attempt(to, envelope, exchange), isOver)
     } catch (error) {
       this.#fail(exchange, error, 503)
     }
   }
 
-  async #attempt(to: string, passed: PassedRequest, exchange: Exchange): Promise<true | Redirect> {
+  async #attempt(to: string, envelope: Envelope, exchange: Exchange): Promise<true | Redirect> {
     const member = this.#cluster.member(to)
     if (member?.isSelf) {
-      const handle = await this.#admit(passed)
+      const handle = await this.#admit(envelope)
       if (typeof handle === 'string') return handle
       handle(exchange)
       return true
     }
     // An event stream that begins now would delay the leave.
     if (exchange instanceof Call && this.#cluster.status === 'leaving') exchange.end()
-    return (member && (await MemberRequests.of(this.#cluster).pass(member, passed, exchange))) || ''
+    return (member && (await MemberRequests.of(this.#cluster).forward(member, envelope, exchange))) || ''
   }
 
-  async #admit(passed: PassedRequest): Promise<Handle | Redirect> {
+  async #admit(envelope: Envelope): Promise<Handle | Redirect> {
     try {
-      const lease = (await this.#objects?.acquire(passed.key)) ?? ''
-      return typeof lease === 'string' ? lease : (exchange, sent) => void this.#handle(lease, passed, exchange, sent)
+      const lease = (await this.#objects?.acquire(envelope.key)) ?? ''
+      return typeof lease === 'string' ? lease : (exchange, sent) => void this.#handle(lease, envelope, exchange, sent)
     } catch (error) {
       return (exchange) => this.#fail(exchange, error, 503)
     }
@@ -95,17 +98,17 @@ export class Requests<Item, Data> {
 
   /** Never rejects.
    *  @param sent resolves when the handler may run */
-  async #handle(lease: Lease<Item>, passed: PassedRequest, exchange: Exchange, sent?: Promise<unknown>): Promise<void> {
-    // A GET can wait for the signal of its object, as in long polling. Other requests end first, as messages do.
-    const isWork = exchange instanceof Call && !isRepeatable(passed.method)
+  async #handle(lease: Lease<Item>, envelope: Envelope, exchange: Exchange, sent?: Promise<unknown>): Promise<void> {
+    // A long-polling GET may be waiting for the object's signal. Other requests finish before that signal, like messages.
+    const isWork = exchange instanceof Call && !isRetryable(envelope.method)
     lease.attach(isWork ? { destroy: () => exchange.destroy() } : exchange)
     exchange.onClose(lease.release)
     try {
       if (sent !== undefined) await sent
       if (exchange.isClosed) return
-      const data = passed.data === undefined ? undefined : JSON.parse(passed.data)
-      if (exchange instanceof Call) await this.#fetch(lease, passed, exchange, data)
-      else await this.#upgrade(lease.item, passed, exchange.output as Socket, data)
+      const data = envelope.data === undefined ? undefined : JSON.parse(envelope.data)
+      if (exchange instanceof Call) await this.#fetch(lease, envelope, exchange, data)
+      else await this.#upgrade(lease.item, envelope, exchange.output as Socket, data)
     } catch (error) {
       if (!exchange.isClosed) this.#fail(exchange, error, 500)
     }
@@ -114,16 +117,16 @@ export class Requests<Item, Data> {
   async #fetch(lease: Lease<Item>, head: Head, call: Call, data: Data): Promise<void> {
     const { fetch } = this.#handlers
     const { method, url, headers } = head
-    if (fetch === undefined) throw withStatus(501, 'onePerKey has no option fetch')
-    if (/^(connect|trace|track)$/i.test(method)) throw withStatus(405, 'a Request cannot have this method')
+    if (fetch === undefined) throw withStatus(501, 'there is no fetch handler. Add one to the options')
+    if (/^(connect|trace|track)$/i.test(method)) throw withStatus(405, `the Fetch API doesn't allow ${method}`)
     const controller = new AbortController()
     const { signal } = controller
     const request = new Request(url, { method, headers, body: bodyOf(head, call), duplex: 'half', signal })
     let isComplete = false
-    // This listener also keeps the request in memory. Otherwise its signal could miss the abort.
+    // Mentioning `request` keeps it from being garbage collected, which would disconnect its signal from ours.
     call.onClose(() => isComplete || request.signal.aborted || controller.abort())
     const response = await fetch(lease.item, request, data)
-    if (!(response?.status >= 200)) throw new Error('the option fetch must return a Response')
+    if (!(response?.status >= 200)) throw new Error('the fetch handler must return a Response')
     await lease.confirm().catch(() => call.destroy())
     const body = response.body === null ? Readable.from([]) : Readable.fromWeb(response.body)
     body.once('end', () => {
@@ -135,7 +138,7 @@ export class Requests<Item, Data> {
 
   #upgrade(item: Item, { method, url, headers }: Head, socket: Socket, data: Data): unknown {
     const { upgrade } = this.#handlers
-    if (upgrade === undefined) throw withStatus(501, 'onePerKey has no option upgrade')
+    if (upgrade === undefined) throw withStatus(501, 'there is no upgrade handler. Add one to the options')
     const parts = { method, url, headers: Object.fromEntries(headers), rawHeaders: headers.flat(), httpVersion: '1.1' }
     return upgrade(item, Object.assign(new IncomingMessage(socket), parts), socket, Buffer.alloc(0), data)
   }
@@ -150,7 +153,7 @@ export class Requests<Item, Data> {
 
 function bodyOf({ body }: Head, call: Call): ReadableStream<Uint8Array> | null {
   if (body === 'none') return null
-  const used = 'the application has read the body before it passed on the request: put what you need into `data`'
+  const used = 'the request body was read before the request was forwarded. Pass the parsed body as `data`'
   if (body === 'used') return new ReadableStream({ pull: () => Promise.reject(new Error(used)) }, { highWaterMark: 0 })
   const copy = call.input.pipe(new PassThrough())
   call.onClose(() => copy.writableEnded || copy.destroy())
