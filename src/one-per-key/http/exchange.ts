@@ -9,6 +9,8 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2'
 import type { Socket } from 'node:net'
 import { type Duplex, PassThrough, Readable, type Writable } from 'node:stream'
+import { TimeoutError } from '../../base/errors.ts'
+import type { ExtensionPoints } from '../../membership/extensions.ts'
 import type { Use } from '../objects.ts'
 
 export type NodeRequest = IncomingMessage | Http2ServerRequest
@@ -31,6 +33,8 @@ const HOP_BY_HOP_HEADERS = new Set(['connection', 'keep-alive', 'proxy-connectio
 const NULL_BODY_STATUSES = new Set([204, 205, 304])
 /** `new URL` normalizes these paths, so the handler would see a different one than the application authorized. */
 const AMBIGUOUS_PATH = /\\|\/(\.|%2e){1,2}(\/|$)/i
+/** How long the caller of `fetch` can go without reading. After that, the response no longer keeps its object open. */
+const UNREAD_MS = 60_000
 
 export abstract class Exchange implements Use {
   /** The request body, or what the client sends after an upgrade. */
@@ -148,19 +152,25 @@ export class FetchCall extends Call {
   readonly #request: Request
   readonly #isUsed: boolean
   readonly #resolve: (response: Response) => void
+  readonly #points: ExtensionPoints
+  #cancelTimer = (): void => {}
 
-  constructor(request: Request, resolve: (response: Response) => void) {
+  constructor(request: Request, resolve: (response: Response) => void, points: ExtensionPoints) {
     super()
     this.#request = request
     this.#isUsed = request.bodyUsed
     this.#resolve = resolve
+    this.#points = points
     this.input = request.body === null || request.bodyUsed ? Readable.from([]) : Readable.fromWeb(request.body)
     const abort = (): void => this.fail(499)
     this.input.on('error', abort)
     request.signal.addEventListener('abort', abort)
     // A short response is complete even if nobody reads it.
-    this.output.once('finish', this.close).once('close', this.close)
-    this.onClose(() => request.signal.removeEventListener('abort', abort))
+    this.output.once('finish', this.close).once('close', this.close).on('error', this.close)
+    this.onClose(() => {
+      request.signal.removeEventListener('abort', abort)
+      this.#cancelTimer()
+    })
     if (request.signal.aborted) abort()
   }
 
@@ -172,7 +182,19 @@ export class FetchCall extends Call {
   protected writeHead(status: number, headers: HeaderList): void {
     const isEmpty = NULL_BODY_STATUSES.has(status)
     if (isEmpty) this.output.resume()
-    this.#resolve(new Response(isEmpty ? null : webStreamOf(this.output), { status, headers }))
+    const body = isEmpty ? null : webStreamOf(this.output, (isReading) => this.#setTimer(isReading))
+    this.#resolve(new Response(body, { status, headers }))
+    this.#setTimer(false)
+  }
+
+  #setTimer(isReading: boolean): void {
+    this.#cancelTimer()
+    if (isReading || this.isClosed) return
+    this.#cancelTimer = this.#points.after(UNREAD_MS, () => {
+      const problem = `onePerKey aborted a response from fetch(), because nobody read its body for ${UNREAD_MS / 1000} s`
+      this.#points.warn('object-failed', `${problem}. Read the body, or call response.body.cancel()`)
+      this.output.destroy(new TimeoutError(problem))
+    })
   }
 }
 
@@ -222,11 +244,14 @@ export function withStatus(status: number, message: string): Error {
   return Object.assign(new Error(message), { status })
 }
 
-/** Replaces `Readable.toWeb`, which on Node.js 20 can throw an uncaught error when its reader cancels. */
-export function webStreamOf(source: Readable): ReadableStream<Uint8Array> {
+/** Replaces `Readable.toWeb`, which on Node.js 20 can throw an uncaught error when its reader cancels.
+ *  @param onRead called with true when a read starts, and with false when it has its result */
+export function webStreamOf(source: Readable, onRead?: (isReading: boolean) => void): ReadableStream<Uint8Array> {
   const chunks = source[Symbol.asyncIterator]()
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    onRead?.(true)
     const { done, value } = await chunks.next()
+    onRead?.(false)
     if (done) controller.close()
     else controller.enqueue(value)
   }

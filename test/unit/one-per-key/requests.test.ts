@@ -1,0 +1,80 @@
+// When a request lets go of its object. These time limits are too long for real sockets, so the tests use virtual time.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { onePerKey } from '../../../src/one-per-key/index.ts'
+import { Cluster } from '../../../src/sim/cluster.ts'
+
+const CHUNK_BYTES = 1_000_000
+const URL = 'http://localhost/'
+
+/** Starts a single member whose objects have this `fetch` handler. */
+async function start(fetch: (request: Request) => Response | Promise<Response>) {
+  const cluster = new Cluster({
+    seed: 1,
+    options: { secretKey: Buffer.alloc(32, 7).toString('base64') },
+    service: ({ membership }) =>
+      onePerKey(membership, 'room', { open: () => 1, fetch: (_, request) => fetch(request) }),
+  })
+  await cluster.start(1)
+  await cluster.run(5000)
+  return { cluster, rooms: cluster.service('m-1') }
+}
+
+describe('the response to `fetch`', () => {
+  /** Requests an endless body that goes quiet after some chunks. */
+  async function request(chunks: number) {
+    const seen: string[] = []
+    const { cluster, rooms } = await start(({ signal }) => {
+      signal.addEventListener('abort', () => seen.push('abort'))
+      const body = new ReadableStream({
+        pull: (controller) => void (chunks-- > 0 && controller.enqueue(new Uint8Array(CHUNK_BYTES))),
+        cancel: () => void seen.push('cancel'),
+      })
+      return new Response(body)
+    })
+    const { body } = await cluster.finish(rooms.fetch('a', new Request(URL)))
+    return { cluster, rooms, seen, reader: body!.getReader() }
+  }
+
+  for (const [kind, chunks, reads] of [
+    ['long', Number.POSITIVE_INFINITY, 0],
+    ['quiet', 0, 0],
+    ['half-read', Number.POSITIVE_INFINITY, 3],
+  ] as const)
+    it(`is aborted if nobody reads its ${kind} body for 60 s, so the object can close`, async () => {
+      const { cluster, rooms, seen, reader } = await request(chunks)
+      for (let count = 0; count < reads; count++) {
+        await cluster.run(50_000)
+        await cluster.finish(reader.read())
+      }
+      await cluster.run(59_000)
+      assert.deepEqual(seen, [])
+      await cluster.run(2000)
+      assert.deepEqual(seen.sort(), ['abort', 'cancel'])
+      await assert.rejects(reader.read(), /60 s/)
+      await cluster.run(62_000)
+      assert.deepEqual([rooms.size, cluster.member('m-1').stats().warnings['object-failed']], [0, 1])
+      await cluster.close()
+    })
+
+  it('stays open while a reader is waiting for a quiet stream', async () => {
+    const { cluster, rooms, seen, reader } = await request(1)
+    await cluster.finish(reader.read())
+    const waiting = reader.read()
+    await cluster.run(200_000)
+    assert.deepEqual([seen, rooms.size], [[], 1])
+    await reader.cancel()
+    await waiting
+    await cluster.run(62_000)
+    assert.deepEqual([rooms.size, cluster.member('m-1').stats().warnings['object-failed']], [0, undefined])
+    await cluster.close()
+  })
+
+  it("can be read at any time if it's short, and doesn't keep the object open", async () => {
+    const { cluster, rooms } = await start(() => new Response('short'))
+    const response = await cluster.finish(rooms.fetch('a', new Request(URL)))
+    await cluster.run(62_000)
+    assert.deepEqual([rooms.size, await response.text()], [0, 'short'])
+    await cluster.close()
+  })
+})
