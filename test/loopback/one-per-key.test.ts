@@ -8,7 +8,7 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { type AddressInfo, connect as connectTcp } from 'node:net'
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
-import { connect as connectTls } from 'node:tls'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { WebSocket, WebSocketServer } from 'ws'
 import { Membership, OptionsError, SizeError } from '../../src/index.ts'
 import { keyIn, onePerKey } from '../../src/one-per-key/index.ts'
@@ -22,6 +22,7 @@ interface Instance {
   readonly port: number
 }
 
+const SECRET_KEY = Buffer.alloc(32, 7)
 const instances: Instance[] = []
 const saved = new Map<string, string[]>()
 /** What the handlers have seen. */
@@ -82,8 +83,7 @@ function roomsOf(cluster: Membership, at: string) {
 /** Starts instances. Returns them, and a key that the first one owns. */
 async function start(...names: string[]): Promise<[string, Instance, Instance, Instance]> {
   for (const name of names) {
-    const secretKey = Buffer.alloc(32, 7).toString('base64')
-    const cluster = new Membership({ name, bind: await freeAddress(), secretKey })
+    const cluster = new Membership({ name, bind: await freeAddress(), secretKey: SECRET_KEY.toString('base64') })
     const rooms = roomsOf(cluster, name)
     const server = createServer(async (request, response) => {
       if (request.headers['x-read'] !== undefined) await request.toArray()
@@ -97,7 +97,7 @@ async function start(...names: string[]): Promise<[string, Instance, Instance, I
     const { port } = server.address() as AddressInfo
     instances.push({ cluster, server, rooms, port, url: `http://127.0.0.1:${port}` })
   }
-  while (instances.some(({ cluster }) => cluster.size < names.length)) await wait(10)
+  await until(() => instances.every(({ cluster }) => cluster.size >= names.length))
   const keys = Array.from({ length: 100 }, (_, number) => `${number}`)
   const key = keys.find((key) => instances[0]?.cluster.owners(`room:${key}`)[0]?.isSelf) as string
   return [key, ...(instances as [Instance, Instance, Instance])]
@@ -131,6 +131,37 @@ async function send({ port }: Instance, ...lines: string[]): Promise<string> {
   const socket = connectTcp(port, '127.0.0.1')
   socket.write(lines.join('\r\n'))
   return (await socket.toArray()).join('')
+}
+
+async function until(condition: () => unknown): Promise<void> {
+  while (!condition()) await wait(5, undefined, { ref: false })
+}
+
+function gossipPortOf({ cluster }: Instance): number {
+  return Number(cluster.local.address.split(':')[1])
+}
+
+/** Connects to the gossip port as a peer would. A PSK's identity isn't secret, because it's sent in the clear.
+ *  @param named the secret key that the identity is derived from */
+function dial(instance: Instance, secretKey: Uint8Array, named = secretKey, more: ConnectionOptions = {}) {
+  const derive = (from: Uint8Array, purpose: string, bytes: number): Buffer =>
+    Buffer.from(hkdfSync('sha256', from, '', `rollcall one-per-key ${purpose}`, bytes))
+  return connectTls({
+    host: '127.0.0.1',
+    port: gossipPortOf(instance),
+    ciphers: 'ECDHE-PSK-CHACHA20-POLY1305',
+    maxVersion: 'TLSv1.2',
+    pskCallback: () => ({ identity: derive(named, 'identity', 8).toString('hex'), psk: derive(secretKey, 'key', 32) }),
+    checkServerIdentity: () => undefined,
+    ...more,
+  })
+}
+
+/** The head of a request from a peer. */
+function forwarded(method: string, key: string, ...headers: string[]): string {
+  const envelope = { name: 'room', key, from: 'peer', method, url: `http://a/${key}`, headers: [], body: 'none' }
+  const header = `rollcall: ${Buffer.from(JSON.stringify(envelope)).toString('base64')}`
+  return [`${method} / HTTP/1.1`, 'Host: a', header, ...headers, '', ''].join('\r\n')
 }
 
 afterEach(async () => {
@@ -253,7 +284,7 @@ it(
     for (const way of ways()) {
       seen.length = 0
       await (await way(`/${key}/stream`)).body?.cancel()
-      while (!seen.includes('abort') || !seen.includes('cancel')) await wait(10)
+      await until(() => seen.includes('abort') && seen.includes('cancel'))
     }
   },
 )
@@ -273,7 +304,7 @@ it('when an instance leaves, event streams for GET end, and other responses are 
 it('when an instance leaves, the signal of a room is aborted only after its POST requests', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')
   const response = fetch(`${two.url}/${key}/work`, { method: 'POST' })
-  while (seen.length === 0) await wait(10)
+  await until(() => seen.length > 0)
   await one.cluster.leave()
   assert.equal(await (await response).text(), 'done')
 })
@@ -293,7 +324,7 @@ it('`leave({ server })` also ends an event stream that a client starts again on 
 it('a request that its instance may have handled before a crash gets 502, and is not repeated', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')
   const response = fetch(`${two.url}/${key}/never`, { method: 'POST' })
-  while (seen.length === 0) await wait(10)
+  await until(() => seen.length > 0)
   await one.cluster.close()
   assert.deepEqual([(await response).status, seen.length], [502, 1])
 })
@@ -327,19 +358,35 @@ it('the requests to another member share a connection', LIMIT, async (t) => {
   assert.ok(connections.size < 5, `${connections.size} connections`)
 })
 
-it('only a process with the key of the cluster can pass on requests', LIMIT, async () => {
-  const [, one] = await start('one')
-  const port = Number(one.cluster.local.address.split(':')[1])
-  const handshake = async (key: Uint8Array): Promise<void> => {
-    const derive = (purpose: string, bytes: number): Buffer =>
-      Buffer.from(hkdfSync('sha256', key, '', `rollcall one-per-key ${purpose}`, bytes))
-    const pskCallback = () => ({ identity: derive('identity', 8).toString('hex'), psk: derive('key', 32) })
-    const options = { ciphers: 'ECDHE-PSK-CHACHA20-POLY1305', maxVersion: 'TLSv1.2', pskCallback } as const
-    const socket = connectTls({ ...options, host: '127.0.0.1', port, checkServerIdentity: () => undefined })
-    await once(socket, 'secureConnect').finally(() => socket.destroy())
+it('a client without the secret key gets nothing from the gossip port, and is reported', LIMIT, async () => {
+  const [key, one] = await start('one')
+  const warnings: string[] = []
+  one.cluster.on('warning', ({ code, message }) => code === 'decrypt-failed' && warnings.push(message))
+  const ask = async (secretKey: Buffer, named: Buffer): Promise<string> => {
+    const socket = dial(one, secretKey, named)
+    socket.write(forwarded('GET', key, 'Connection: close'))
+    return (await socket.toArray()).join('')
   }
-  await handshake(Buffer.alloc(32, 7))
-  for (const key of [Buffer.alloc(32, 8), Buffer.alloc(0)]) await assert.rejects(handshake(key))
+  for (const guess of [Buffer.alloc(0), Buffer.alloc(32, 8)])
+    for (const named of [guess, SECRET_KEY]) await assert.rejects(ask(guess, named))
+  assert.deepEqual([seen, one.rooms.size], [[], 0])
+  assert.match(await ask(SECRET_KEY, SECRET_KEY), /"at":"one"/)
+  assert.equal(one.cluster.stats().warnings['decrypt-failed'], 4)
+  assert.match(`${warnings[0]}`, /127\.0\.0\.1.*secretKey/)
+})
+
+it("an interrupted or malformed handshake isn't reported as a wrong secret key", LIMIT, async () => {
+  const [, one] = await start('one')
+  const begun = Buffer.from([22, 3, 1, 0, 4, 1])
+  const connect = () => connectTcp(gossipPortOf(one), '127.0.0.1').resume()
+  const interrupted = connect()
+  await new Promise((resolve) => interrupted.write(begun, resolve))
+  await once(connect().end(Buffer.concat([begun, Buffer.alloc(3)])), 'close')
+  interrupted.resetAndDestroy()
+  const peer = dial(one, SECRET_KEY)
+  await once(peer, 'secureConnect').finally(() => peer.destroy())
+  const { warnings } = one.cluster.stats()
+  assert.deepEqual([warnings['decrypt-failed'], warnings['message-invalid']], [undefined, 1])
 })
 
 it('`forward` takes the requests of an HTTP/2 server', LIMIT, async (t) => {

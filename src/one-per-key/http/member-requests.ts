@@ -46,6 +46,8 @@ const TLS = {
   minVersion: 'TLSv1.2',
   maxVersion: 'TLSv1.2',
 } as const
+/** OpenSSL's errors for an unknown PSK identity, and for a known identity with the wrong PSK. */
+const WRONG_KEY_CODES = new Set(['ERR_SSL_PSK_IDENTITY_NOT_FOUND', 'ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC'])
 const HANDSHAKE_MS = 10_000
 /** How many inbound handshakes can be in progress. Beyond that, the oldest one is aborted. */
 const MAX_HANDSHAKES = 128
@@ -239,8 +241,14 @@ export class MemberRequests {
       .on('secureConnection', (socket) => this.#handshakes.delete(endpointOf(socket)))
       .on('request', receive)
       .on('upgrade', upgrade)
-      .on('tlsClientError', (error, { remoteAddress }) => {
-        this.#points.warn('decrypt-failed', `TLS from ${remoteAddress}: ${error.message}`)
+      .prependListener('tlsClientError', (error, { remoteAddress = 'an unknown address' }) => {
+        const { code = '' } = error as NodeJS.ErrnoException
+        const problem = `onePerKey rejected a TLS connection from ${remoteAddress}`
+        if (WRONG_KEY_CODES.has(code))
+          this.#points.warn('decrypt-failed', `${problem}: wrong key. Give all members the same secretKey and label`)
+        // Any other code is a reset or a timeout, which is normal when a peer crashes.
+        else if (code.startsWith('ERR_SSL_'))
+          this.#points.warn('message-invalid', `${problem}: ${code}. Only members should connect to the gossip port`)
       })
   }
 
