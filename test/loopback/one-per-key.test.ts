@@ -409,3 +409,29 @@ it('a wrong option, or a cluster without a key that others can reach, is an erro
   assert.throws(() => onePerKey(local, 'x'.repeat(600), { open: () => 1 }), SizeError)
   assert.throws(() => onePerKey(open, 'room', { open: () => 1, fetch: () => new Response() }), /secretKey/)
 })
+
+it('forwarding survives a key rotation, and the removed key opens no new connection', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const next = Buffer.alloc(32, 8)
+  const handshake = async (secretKey: Buffer, more?: ConnectionOptions) => {
+    const socket = dial(one, secretKey, secretKey, more)
+    await once(socket, 'secureConnect')
+    const session = socket.getSession()
+    socket.destroy()
+    return session
+  }
+  const session = await handshake(SECRET_KEY)
+  // A WebSocket uses up its connection, so each step needs a new handshake.
+  for (const [step, secretKey] of [
+    ['install', next],
+    ['use', next],
+    ['remove', SECRET_KEY],
+  ] as const) {
+    await two.cluster.keys[step](secretKey.toString('base64'))
+    assert.equal(await connect(two, `/${key}`), 'one ada false', step)
+    await handshake(next)
+    if (step !== 'remove') await handshake(SECRET_KEY)
+  }
+  await assert.rejects(handshake(SECRET_KEY))
+  await assert.rejects(handshake(SECRET_KEY, { session }), 'a resumed session')
+})

@@ -8,7 +8,7 @@
 //
 // The request and response heads travel as JSON in one header, and bodies are chunked. So neither a client nor a handler
 // controls where a message ends, which rules out request smuggling on the connections that all clients share.
-import { hkdfSync } from 'node:crypto'
+import { constants, hkdfSync } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Agent, createServer, request as newRequest, type RequestOptions, type Server } from 'node:https'
 import type { Socket } from 'node:net'
@@ -234,6 +234,8 @@ export class MemberRequests {
     return createServer({
       ...TLS,
       pskCallback: (_, identity) => this.#keys().find((key) => key.identity === identity)?.psk ?? null,
+      // A resumed session skips `pskCallback`, so it would outlive the removal of its key.
+      secureOptions: constants.SSL_OP_NO_TICKET,
       handshakeTimeout: HANDSHAKE_MS,
       maxHeaderSize: MAX_HEADER_BYTES,
       requestTimeout: 0,
