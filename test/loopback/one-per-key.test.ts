@@ -5,12 +5,15 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { Agent, createServer, get, type IncomingMessage, type Server } from 'node:http'
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
-import { type AddressInfo, connect as connectTcp } from 'node:net'
+import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { WebSocket, WebSocketServer } from 'ws'
 import { Membership, OptionsError, SizeError } from '../../src/index.ts'
+import { EXTENSIONS } from '../../src/membership/extensions.ts'
+import { FetchCall } from '../../src/one-per-key/http/exchange.ts'
+import { MemberRequests } from '../../src/one-per-key/http/member-requests.ts'
 import { keyIn, onePerKey } from '../../src/one-per-key/index.ts'
 import { freeAddress, LIMIT } from './support.ts'
 
@@ -434,4 +437,37 @@ it('forwarding survives a key rotation, and the removed key opens no new connect
   }
   await assert.rejects(handshake(SECRET_KEY))
   await assert.rejects(handshake(SECRET_KEY, { session }), 'a resumed session')
+})
+
+it('requests to a peer that never completes a handshake time out, and leave nothing queued', LIMIT, async (t) => {
+  const [key, { cluster, url }] = await start('one')
+  const accepted: Socket[] = []
+  const silent = createTcpServer((socket) => accepted.push(socket.on('error', () => {}).resume()))
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => silent.close())
+  const to = { ...cluster.local, address: `127.0.0.1:${(silent.address() as AddressInfo).port}` }
+  const forward = () => {
+    const call = new FetchCall(new Request(url), () => {}, cluster[EXTENSIONS])
+    const envelope = { ...call.head(), name: 'room', key, from: 'one', data: undefined }
+    return MemberRequests.of(cluster).forward(to, envelope, call, 200)
+  }
+  assert.deepEqual(await Promise.all(Array.from({ length: 40 }, forward)), Array(40).fill(false))
+  await until(() => accepted.every(({ destroyed }) => destroyed))
+  assert.ok(accepted.length <= 16, `${accepted.length} connections`)
+})
+
+it('too many pending handshakes are aborted, and peers still get through', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const stalled: Socket[] = []
+  for (let count = 0; count < 140; count++) {
+    stalled.push(
+      connectTcp(gossipPortOf(one), '127.0.0.1')
+        .on('error', () => {})
+        .resume(),
+    )
+    await new Promise((resolve) => stalled[count]?.write(Buffer.from([22, 3, 1, 1, 0]), resolve))
+  }
+  await until(() => stalled.filter(({ destroyed }) => destroyed).length >= 12)
+  assert.ok(one.cluster.stats().warnings['limit-exceeded'])
+  assert.equal(await connect(two, `/${key}`), 'one ada false')
 })

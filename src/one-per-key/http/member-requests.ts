@@ -49,6 +49,7 @@ const TLS = {
 /** OpenSSL's errors for an unknown PSK identity, and for a known identity with the wrong PSK. */
 const WRONG_KEY_CODES = new Set(['ERR_SSL_PSK_IDENTITY_NOT_FOUND', 'ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC'])
 const HANDSHAKE_MS = 10_000
+const KEEP_ALIVE_MS = 15_000
 /** How many inbound handshakes can be in progress. Beyond that, the oldest one is aborted. */
 const MAX_HANDSHAKES = 128
 /** How many outbound handshakes with one peer can be in progress. */
@@ -69,20 +70,28 @@ interface Forwarded {
 /** Queues new connections, so that a burst doesn't exceed the peer's `MAX_HANDSHAKES`. */
 class MemberAgent extends Agent {
   /** By address: the connections whose handshake is in progress, followed by those that are waiting. */
-  readonly #queues = new Map<string, (() => void)[]>()
+  readonly #queues = new Map<string, ((error?: Error) => void)[]>()
 
   override createConnection(options: RequestOptions, done?: (error: Error | null, socket: Duplex) => void): undefined {
     const address = `${options.host} ${options.port}`
     const queue = this.#queues.get(address) ?? []
-    const connect = (): void => {
-      const socket = super.createConnection(options) as Duplex
+    const connect = (error?: Error): void => {
+      if (error !== undefined) return void done?.(error, undefined as never)
+      const socket = super.createConnection(options) as Socket
       const next = (): void => {
-        socket.off('secureConnect', next).off('close', next)
+        socket.off('secureConnect', next).off('close', fail)
         queue.splice(queue.indexOf(connect), 1)
         if (queue.length === 0) this.#queues.delete(address)
         queue[MAX_CONNECTING - 1]?.()
       }
-      done?.(null, socket.on('secureConnect', next).on('close', next))
+      // The waiting requests are retried, so an unreachable peer doesn't build up a queue.
+      const fail = (): void => {
+        for (const waiting of queue.splice(MAX_CONNECTING)) waiting(new Error(`can't connect to ${address}`))
+        next()
+      }
+      // Detects a peer that vanishes without being declared dead, for example halfway through its leave.
+      socket.once('connect', () => socket.setKeepAlive(true, KEEP_ALIVE_MS))
+      done?.(null, socket.on('secureConnect', next).on('close', fail))
     }
     this.#queues.set(address, queue)
     if (queue.push(connect) <= MAX_CONNECTING) connect()
@@ -154,8 +163,9 @@ export class MemberRequests {
   }
 
   /** Forwards a request to a peer, and relays the response. Resolves to true once the peer has accepted the request, to
-   *  a member's name if the peer redirects it, or to false if it's safe to retry. */
-  forward(to: Member, envelope: Envelope, exchange: Exchange): Promise<boolean | string> {
+   *  a member's name if the peer redirects it, or to false if it's safe to retry.
+   *  @param limitMs how long the peer has to accept the request */
+  forward(to: Member, envelope: Envelope, exchange: Exchange, limitMs: number): Promise<boolean | string> {
     // For at-most-once delivery, the body is held back until the peer has accepted the request.
     const isAtMostOnce = exchange instanceof Call && !isRetryable(envelope.method)
     const options: RequestOptions = {
@@ -169,12 +179,14 @@ export class MemberRequests {
       const outgoing = newRequest(options)
       let isAccepted = false
       const settle = (result: boolean | string): void => {
+        cancelTimer()
         isAccepted = result === true
         if (!isAccepted) forget()
         resolve(result)
       }
       // Once the peer has accepted the request, it may have handled it, so there's no retry.
       const abort = (): void => (isAccepted ? exchange.destroy() : settle(false))
+      const cancelTimer = this.#points.after(limitMs, abort)
       const forwarded = { to: to.name, exchange, abort }
       const forget = (): void => {
         this.#forwarded.delete(forwarded)
@@ -188,9 +200,9 @@ export class MemberRequests {
         else if (isAtMostOnce) outgoing.end()
       })
       outgoing.once('response', (response) => {
-        const head = decode(response) as string | [number, HeaderList] | undefined
+        const head = decode(response) as string | [number, HeaderList] | null | undefined
         if (typeof head === 'string') settle(head)
-        else if (head !== undefined && exchange instanceof Call) exchange.respond(...head, response, envelope.method)
+        else if (Array.isArray(head) && exchange instanceof Call) exchange.respond(...head, response, envelope.method)
         else abort()
       })
       outgoing.once('upgrade', (response, socket, first) => {
@@ -210,8 +222,14 @@ export class MemberRequests {
     const key = endpointOf(socket)
     this.#handshakes.set(key, socket)
     socket.once('close', () => this.#handshakes.delete(key))
-    if (this.#handshakes.size > MAX_HANDSHAKES) this.#handshakes.values().next().value?.destroy()
     server.emit('connection', socket)
+    for (const [endpoint, oldest] of this.#handshakes) {
+      if (this.#handshakes.size <= MAX_HANDSHAKES) break
+      const problem = `onePerKey aborted a TLS handshake with ${oldest.remoteAddress}: ${MAX_HANDSHAKES} more are pending`
+      this.#points.warn('limit-exceeded', `${problem}. If that isn't a member, block it in the firewall`)
+      this.#handshakes.delete(endpoint)
+      oldest.destroy()
+    }
   }
 
   /** Creates the server for requests from peers. It doesn't listen, because its connections come from the transport. */

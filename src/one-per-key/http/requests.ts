@@ -68,13 +68,13 @@ export class Requests<Item, Data> {
         if (clock.now() >= endsAt) throw new TimeoutError(`no instance accepted it within ${REACH_MS / 1000} s`)
         return exchange.isClosed
       }
-      await this.#router.reach(key, (to) => this.#attempt(to, envelope, exchange), isOver)
+      await this.#router.reach(key, (to) => this.#attempt(to, envelope, exchange, endsAt - clock.now()), isOver)
     } catch (error) {
       this.#fail(exchange, error, 503)
     }
   }
 
-  async #attempt(to: string, envelope: Envelope, exchange: Exchange): Promise<true | Redirect> {
+  async #attempt(to: string, envelope: Envelope, exchange: Exchange, limitMs: number): Promise<true | Redirect> {
     const member = this.#cluster.member(to)
     if (member?.isSelf) {
       const handle = await this.#admit(envelope)
@@ -84,7 +84,7 @@ export class Requests<Item, Data> {
     }
     // An event stream that begins now would delay the leave.
     if (exchange instanceof Call && this.#cluster.status === 'leaving') exchange.end()
-    return (member && (await MemberRequests.of(this.#cluster).forward(member, envelope, exchange))) || ''
+    return (member && (await MemberRequests.of(this.#cluster).forward(member, envelope, exchange, limitMs))) || ''
   }
 
   async #admit(envelope: Envelope): Promise<Handle | Redirect> {
