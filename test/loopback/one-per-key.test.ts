@@ -140,6 +140,13 @@ async function until(condition: () => unknown): Promise<void> {
   while (!condition()) await wait(5, undefined, { ref: false })
 }
 
+/** Evicts a room. If a request has leaked its lease, that takes 30 s, and there's a warning. */
+async function closeRoom({ rooms, cluster }: Instance, key: string): Promise<void> {
+  await rooms.evict(key)
+  await until(() => rooms.size === 0)
+  assert.equal(cluster.stats().warnings['object-failed'], undefined)
+}
+
 function gossipPortOf({ cluster }: Instance): number {
   return Number(cluster.local.address.split(':')[1])
 }
@@ -471,3 +478,25 @@ it('too many pending handshakes are aborted, and peers still get through', LIMIT
   assert.ok(one.cluster.stats().warnings['limit-exceeded'])
   assert.equal(await connect(two, `/${key}`), 'one ada false')
 })
+
+it('a handler can respond before the client has sent any of the body', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  for (const instance of [one, two]) {
+    const all = await send(instance, `POST /${key}/forbidden HTTP/1.0`, 'Content-Length: 1', '', '')
+    assert.match(all, /^HTTP\/1.1 403/)
+  }
+})
+
+it(
+  "a POST isn't handled if its forwarder disconnects before the go-ahead, and its lease is released",
+  LIMIT,
+  async () => {
+    const [key, one] = await start('one')
+    const peer = dial(one, SECRET_KEY)
+    peer.write(forwarded('POST', key, 'Transfer-Encoding: chunked'))
+    assert.match(`${await once(peer, 'data')}`, /^HTTP\/1.1 100/)
+    peer.destroy()
+    await closeRoom(one, key)
+    assert.deepEqual(seen, [])
+  },
+)

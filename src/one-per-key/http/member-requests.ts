@@ -2,7 +2,7 @@
 // the secret key. So there's no extra port, no certificate, and no header that a client could forge.
 //
 //   forwarder ──head──► peer: does it have the object?
-//             ◄──100─── yes ──body──►  ◄──response──
+//             ◄──100─── yes ──go-ahead, body──►  ◄──response──
 //             ◄──101─── yes, for an upgrade. From here on, the connection is a tunnel
 //             ◄──421─── no, with the name of the member to try next
 //
@@ -57,6 +57,8 @@ const MAX_CONNECTING = 16
 /** Enough for the largest `data`, after it has been encoded as JSON twice and then as base64. */
 const MAX_HEADER_BYTES = 4 * 1_048_576
 const HEADER = 'rollcall'
+/** Precedes the body, because the client may wait for the response before it sends anything. */
+const GO_AHEAD = '.'
 const UPGRADE = { connection: 'upgrade', upgrade: 'rollcall' }
 
 /** A request that's been forwarded to a peer. */
@@ -196,8 +198,10 @@ export class MemberRequests {
       outgoing.on('error', abort)
       outgoing.once('continue', () => {
         settle(true)
+        if (!isAtMostOnce) return
+        outgoing.write(GO_AHEAD)
         if (envelope.body === 'unread') exchange.input.pipe(outgoing)
-        else if (isAtMostOnce) outgoing.end()
+        else outgoing.end()
       })
       outgoing.once('response', (response) => {
         const head = decode(response) as string | [number, HeaderList] | null | undefined
@@ -239,8 +243,9 @@ export class MemberRequests {
       const handle = await this.#find(request)
       if (typeof handle === 'string') return void response.writeHead(421, { [HEADER]: encode(handle) }).end()
       response.writeContinue()
-      // Until the body starts, the forwarder may have missed the 100, and may retry the request elsewhere.
-      handle(call, request.method === 'GET' ? undefined : new Promise((sent) => request.once('readable', sent)))
+      if (request.method === 'GET') return handle(call)
+      // Until the go-ahead, the forwarder may have missed the 100, and may retry the request elsewhere.
+      handle(call, new Promise((sent) => request.once('readable', () => sent(request.read(GO_AHEAD.length)))))
     }
     const upgrade = async (request: IncomingMessage, socket: Duplex): Promise<void> => {
       socket.on('error', () => {})
