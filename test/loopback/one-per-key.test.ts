@@ -74,6 +74,7 @@ function roomsOf(cluster: Membership, at: string) {
     },
     upgrade({ texts, signal }, request, socket, head, user) {
       if (request.url?.endsWith('/forbidden')) throw forbidden
+      if (request.url?.endsWith('/never')) return seen.push('upgrade')
       sockets.handleUpgrade(request, socket, head, (client) => {
         signal.addEventListener('abort', () => client.close(1012))
         client.send(`${at} ${user} ${'secret' in request}`)
@@ -500,3 +501,24 @@ it(
     assert.deepEqual(seen, [])
   },
 )
+
+it('a WebSocket closes when its client half-closes, even if the handler ignores that', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  for (const { port } of [one, two]) {
+    seen.length = 0
+    const client = connectTcp(port, '127.0.0.1').resume()
+    client.write(`GET /${key}/never HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n`)
+    await until(() => seen.length > 0)
+    await once(client.end(), 'close')
+  }
+})
+
+it('a WebSocket gets 502 if the instance with its object crashes during the handshake', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const status = connect(two, `/${key}/never`)
+  // A round trip, so that the forwarder has seen that the upgrade was accepted.
+  await until(() => seen.length > 0)
+  await two.rooms.send(key, 'where')
+  await one.cluster.close()
+  assert.equal(await status, 502)
+})

@@ -212,6 +212,9 @@ export class Upgrade extends Exchange {
     this.#request = request
     this.#writtenBefore = this.output.bytesWritten
     socket.on('error', () => {}).once('close', this.close)
+    // The server allows half-open sockets, so a client that has disconnected would otherwise keep its object open.
+    socket.once('end', () => this.output.destroySoon())
+    if (socket.readableEnded) socket.destroy()
     if (socket.destroyed) this.close()
     else if (first.length > 0) socket.unshift(first)
   }
@@ -221,17 +224,17 @@ export class Upgrade extends Exchange {
     return { method, url, headers: headersOf(this.#request), body: 'none' }
   }
 
-  /** Flushes pending writes first, such as a close frame. */
-  end(): void {
+  /** Flushes pending writes first, such as a close frame.
+   *  @param status for a client that's still waiting for its handshake */
+  end(status = 503): void {
+    const head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`
+    if (this.output.writable && this.output.bytesWritten === this.#writtenBefore) this.output.write(head)
     this.output.destroySoon()
   }
 
   fail(status: number): void {
-    if (this.output.bytesWritten !== this.#writtenBefore) return void this.output.destroy()
-    this.output.write(
-      `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`,
-    )
-    this.end()
+    if (this.output.bytesWritten === this.#writtenBefore) this.end(status)
+    else this.output.destroy()
   }
 }
 

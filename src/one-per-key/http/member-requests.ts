@@ -209,12 +209,12 @@ export class MemberRequests {
         else if (Array.isArray(head) && exchange instanceof Call) exchange.respond(...head, response, envelope.method)
         else abort()
       })
-      outgoing.once('upgrade', (response, socket, first) => {
+      outgoing.once('upgrade', (_, socket, first) => {
         settle(true)
-        const other = new Upgrade(response, socket, first)
-        other.onClose(() => exchange.end())
-        exchange.onClose(() => other.end())
-        exchange.input.pipe(socket).pipe(exchange.output)
+        socket.unshift(first)
+        socket.on('error', () => {}).once('close', () => (exchange as Upgrade).end(502))
+        exchange.onClose(() => socket.destroySoon())
+        exchange.input.pipe(socket).pipe(exchange.output, { end: false })
       })
       exchange.onClose(() => settle(false))
       if (isAtMostOnce) outgoing.flushHeaders()
