@@ -522,3 +522,10 @@ it('a WebSocket gets 502 if the instance with its object crashes during the hand
   await one.cluster.close()
   assert.equal(await status, 502)
 })
+
+it('a leaving instance refuses to forward a new WebSocket, which would hold up its drain', LIMIT, async () => {
+  const [key, , two] = await start('one', 'two')
+  void two.cluster.leave()
+  await until(() => two.cluster.status === 'leaving')
+  assert.equal(await connect(two, `/${key}`), 503)
+})

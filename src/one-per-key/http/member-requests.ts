@@ -147,12 +147,8 @@ export class MemberRequests {
       // Otherwise the clients of a hung peer would keep their objects open.
       for (const [exchange, from] of this.#received) if (from === member.name) exchange.destroy()
     })
-    this.#points.onLeave(() => {
-      const ended = Array.from(this.#forwarded, ({ exchange }) => {
-        exchange.end()
-        return new Promise<void>((resolve) => exchange.onClose(resolve))
-      })
-      return Promise.all(ended)
+    this.#points.onLeave(async () => {
+      for (const { exchange } of this.#forwarded) exchange.end()
     })
     cluster.once('closed', () => {
       for (const { exchange } of this.#forwarded) exchange.destroy()

@@ -33,6 +33,8 @@ export class Requests<Item, Data> {
   readonly #router: Router
   readonly #objects: Objects<Item> | undefined
   readonly #handlers: RequestHandlers<Item, Data>
+  /** The in-flight requests of this member's own clients. */
+  readonly #inFlight = new Set<Exchange>()
 
   /** @param objects absent if this member only forwards */
   constructor(
@@ -47,6 +49,8 @@ export class Requests<Item, Data> {
     this.#router = router
     this.#objects = objects
     this.#handlers = handlers
+    const closed = (exchange: Exchange) => new Promise<void>((resolve) => exchange.onClose(resolve))
+    cluster[EXTENSIONS].onLeave(() => Promise.all(Array.from(this.#inFlight, closed)))
     if (handlers.fetch ?? handlers.upgrade)
       MemberRequests.of(cluster).receive(name, (envelope) => this.#admit(envelope))
   }
@@ -55,6 +59,8 @@ export class Requests<Item, Data> {
   async send(key: unknown, exchange: Exchange, data: unknown): Promise<void> {
     const [name, cluster] = [this.#name, this.#cluster]
     const { clock } = cluster[EXTENSIONS]
+    this.#inFlight.add(exchange)
+    exchange.onClose(() => this.#inFlight.delete(exchange))
     try {
       const json: string | undefined = JSON.stringify(await data)
       if (Buffer.byteLength(json ?? '') > MAX_DATA_BYTES) throw withStatus(413, 'data is larger than 1 MiB')
@@ -82,8 +88,11 @@ export class Requests<Item, Data> {
       handle(exchange)
       return true
     }
-    // An event stream that begins now would delay the leave.
-    if (exchange instanceof Call && this.#cluster.status === 'leaving') exchange.end()
+    // A new event stream or WebSocket would hold up the leave.
+    if (this.#cluster.status === 'leaving') {
+      exchange.end()
+      if (!(exchange instanceof Call)) return true
+    }
     return (member && (await MemberRequests.of(this.#cluster).forward(member, envelope, exchange, limitMs))) || ''
   }
 

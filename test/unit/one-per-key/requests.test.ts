@@ -78,3 +78,20 @@ describe('the response to `fetch`', () => {
     await cluster.close()
   })
 })
+
+it("a leave waits for a request that hasn't reached an object yet, so the client gets its response", async () => {
+  const { cluster, rooms } = await start(() => new Response())
+  let refuse = (_error: unknown): void => {}
+  const authenticated = new Promise<undefined>((_, reject) => {
+    refuse = reject
+  })
+  const response = rooms.fetch('a', new Request(URL), authenticated)
+  const left = cluster.member('m-1').leave({ timeoutMs: 30_000 })
+  await cluster.run(10_000)
+  assert.equal(cluster.member('m-1').status, 'leaving')
+  refuse({ status: 403 })
+  await cluster.run(5000)
+  assert.deepEqual([(await response).status, cluster.member('m-1').status], [403, 'closed'])
+  await left
+  await cluster.close()
+})
