@@ -4,7 +4,7 @@ import { hkdfSync } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { Agent, createServer, get, type IncomingMessage, type Server } from 'node:http'
-import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -39,18 +39,25 @@ function roomsOf(cluster: Membership, at: string) {
     open(id, signal) {
       if (id === 'missing') throw Object.assign(new Error(`no ${id}`), { status: 404 })
       if (id === 'broken') throw new Error('no database')
-      return { id, at, signal, texts: [...(saved.get(id) ?? [])] }
+      return { id, at, signal, texts: [...(saved.get(id) ?? [])], streams: [] as ReadableStreamDefaultController[] }
     },
     save: ({ texts }, id) => void saved.set(id, texts),
-    messages: { where: ({ at }) => at, add: ({ texts }, text: string) => texts.push(text) },
-    async fetch({ texts, signal: closing }, request, user?: string) {
+    messages: {
+      where: ({ at }) => at,
+      add: ({ texts }, text: string) => texts.push(text),
+      breakStream: ({ streams }) => void streams.pop()?.error(new Error('no upstream')),
+    },
+    async fetch({ texts, streams, signal: closing }, request, user?: string) {
       const { method, url, headers, signal } = request
       const { pathname, searchParams } = new URL(url)
       seen.push(`${method} ${pathname}`)
       const stream = (type: string, end?: string): Response => {
         signal.addEventListener('abort', () => seen.push('abort'))
         const body = new ReadableStream({
-          start: (controller) => controller.enqueue(Buffer.from(at)),
+          start(controller) {
+            streams.push(controller)
+            controller.enqueue(Buffer.from(at))
+          },
           async pull(controller) {
             await (end === undefined ? new Promise(() => {}) : wait(1000))
             controller.enqueue(Buffer.from(`${end}`))
@@ -64,6 +71,14 @@ function roomsOf(cluster: Membership, at: string) {
       if (pathname.endsWith('/slow'))
         return stream(method === 'GET' ? 'text/plain' : 'text/event-stream', ' is complete')
       if (pathname.endsWith('/work')) return new Response(await wait(1000, 'done', { signal: closing }))
+      if (pathname.endsWith('/read')) {
+        const read = request.text().then(
+          () => seen.push('read'),
+          () => seen.push('read failed'),
+        )
+        if (!searchParams.has('later')) await read
+        return new Response(null, { status: 202 })
+      }
       if (pathname.endsWith('/forbidden')) throw forbidden
       if (pathname.endsWith('/nothing')) return undefined as never
       if (pathname.endsWith('/cut')) return new Response(new ReadableStream({ pull: () => Promise.reject(forbidden) }))
@@ -400,15 +415,29 @@ it("an interrupted or malformed handshake isn't reported as a wrong secret key",
   assert.deepEqual([warnings['decrypt-failed'], warnings['message-invalid']], [undefined, 1])
 })
 
-it('`forward` takes the requests of an HTTP/2 server', LIMIT, async (t) => {
+it('`forward` works with an HTTP/2 server, and no truncated body looks complete', LIMIT, async (t) => {
   const [key, one, two] = await start('one', 'two')
   for (const { rooms } of [one, two]) {
     const server = createHttp2Server((request, response) => void rooms.forward(key, request, response))
     await once(server.listen(0, '127.0.0.1'), 'listening')
     const client = connectHttp2(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-    t.after(() => [client.close(), server.close()])
+    t.after(() => [client.destroy(), server.close()])
     const stream = client.request({ ':method': 'POST' }).end('text')
     assert.match((await stream.toArray()).join(''), /^{"at":"one","texts":\["text"/)
+
+    const download = client.request({ ':path': '/stream' }).on('error', () => {})
+    await once(download, 'data')
+    await rooms.send(key, 'breakStream')
+    await until(() => download.destroyed)
+    assert.equal(download.rstCode, constants.NGHTTP2_INTERNAL_ERROR)
+
+    seen.length = 0
+    const upload = client.request({ ':method': 'POST', ':path': '/read' })
+    upload.write('half')
+    await until(() => seen.length > 0)
+    upload.destroy()
+    await until(() => seen.length > 1)
+    assert.deepEqual(seen, ['POST /read', 'read failed'])
   }
 })
 

@@ -102,7 +102,11 @@ export abstract class Call extends Exchange {
 
   fail(status: number): void {
     if (!this.#hasResponded) this.respond(status, [])
-    else if (!this.isClosed) this.output.destroy()
+    else if (!this.isClosed) this.abort()
+  }
+
+  protected abort(): void {
+    this.output.destroy()
   }
 }
 
@@ -118,6 +122,8 @@ export class NodeCall extends Call {
     const { socket } = request
     // With pipelining, only the first response emits `close` when the client disconnects.
     for (const emitter of [this.output, socket]) emitter.once('close', this.close)
+    // When its client resets the stream, an HTTP/2 request emits this and then ends as if the body were complete.
+    request.once('aborted', this.close)
     this.onClose(() => {
       socket.off('close', this.close)
       request.unpipe().resume() // The connection's next request is stuck behind the unread body.
@@ -142,6 +148,11 @@ export class NodeCall extends Call {
       output.setHeader(name, name === 'set-cookie' ? [output.getHeader(name) ?? [], value].flat().map(String) : value)
     output.writeHead(status)
     if (isEventStream) output.flushHeaders()
+  }
+
+  /** Without an error, HTTP/2 resets the stream with NO_ERROR, and clients take the response for complete. */
+  protected override abort(): void {
+    this.output.destroy('stream' in this.output ? new Error('onePerKey aborted the response') : undefined)
   }
 }
 
