@@ -251,6 +251,9 @@ it('a request that fails gets a status', LIMIT, async () => {
   for (const instance of [one, two]) {
     const read = await fetch(`${instance.url}/${key}`, { method: 'POST', body: 'x', headers: { 'x-read': 'yes' } })
     assert.equal(read.status, 500, 'the handler reads a body that has been read before')
+    const locked = new Request(instance.url, { method: 'POST', body: 'x' })
+    locked.body?.getReader()
+    assert.equal((await instance.rooms.fetch(key, locked)).status, 500)
     const large = await instance.rooms.fetch(key, new Request(instance.url), '"'.repeat(600_000))
     assert.equal(large.status, 413)
     assert.equal((await instance.rooms.fetch(key, new Request(instance.url), '"'.repeat(500_000))).status, 201)
@@ -287,33 +290,30 @@ it('the headers of a response join those of middleware, and cannot disturb anoth
   for (const instance of [one, two]) {
     const { headers } = await fetch(`${instance.url}/${key}/headers?set-cookie=a%3D1&set-cookie=b%3D2`)
     assert.deepEqual(headers.getSetCookie(), ['middleware=1', 'a=1', 'b=2'])
-    await assert.rejects(fetch(`${instance.url}/${key}/headers?x=a%01b`))
+    assert.equal((await fetch(`${instance.url}/${key}/headers?x=a%01b`)).status, 500)
     await send(instance, `GET /${key}/headers?content-length=1 HTTP/1.0`, '', '')
     assert.equal(await (await fetch(`${instance.url}/${key}/headers`)).text(), 'short')
   }
 })
 
 it('if the body of a response fails, the client notices it, and the request is not repeated', LIMIT, async () => {
-  const [key] = await start('one', 'two')
+  const [key, one] = await start('one', 'two')
   for (const way of ways()) {
     const response = way(`/${key}/cut`).then((each) => each.text().then(() => each.status))
     assert.equal(await response.catch(() => 502), 502)
   }
-  assert.equal(seen.length, 4)
+  assert.deepEqual([seen.length, one.cluster.stats().warnings['object-failed']], [4, 4])
 })
 
-it(
-  'if the client disconnects, the signal of the request is aborted, and the response is cancelled',
-  LIMIT,
-  async () => {
-    const [key] = await start('one', 'two')
-    for (const way of ways()) {
-      seen.length = 0
-      await (await way(`/${key}/stream`)).body?.cancel()
-      await until(() => seen.includes('abort') && seen.includes('cancel'))
-    }
-  },
-)
+it("if the client disconnects, the request's signal is aborted and the response is cancelled", LIMIT, async () => {
+  const [key, one] = await start('one', 'two')
+  for (const way of ways()) {
+    seen.length = 0
+    await (await way(`/${key}/stream`)).body?.cancel()
+    await until(() => seen.includes('abort') && seen.includes('cancel'))
+  }
+  await closeRoom(one, key)
+})
 
 it('when an instance leaves, event streams for GET end, and other responses are completed', LIMIT, async () => {
   const [key, one] = await start('one', 'two')

@@ -169,10 +169,10 @@ export class FetchCall extends Call {
   constructor(request: Request, resolve: (response: Response) => void, points: ExtensionPoints) {
     super()
     this.#request = request
-    this.#isUsed = request.bodyUsed
+    this.#isUsed = request.bodyUsed || request.body?.locked === true
     this.#resolve = resolve
     this.#points = points
-    this.input = request.body === null || request.bodyUsed ? Readable.from([]) : Readable.fromWeb(request.body)
+    this.input = request.body === null || this.#isUsed ? Readable.from([]) : Readable.fromWeb(request.body)
     const abort = (): void => this.fail(499)
     this.input.on('error', abort)
     request.signal.addEventListener('abort', abort)

@@ -1,6 +1,6 @@
 // Routes a request to its object: calls the handler if the object is here, and otherwise forwards the request to the
 // member that has it. The handler gets a copy either way, so it behaves the same whichever instance the client reached.
-import { IncomingMessage } from 'node:http'
+import { IncomingMessage, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, PassThrough, Readable } from 'node:stream'
 import { messageOf, TimeoutError } from '../../base/errors.ts'
@@ -138,10 +138,13 @@ export class Requests<Item, Data> {
     if (!(response?.status >= 200)) throw new Error('the fetch handler must return a Response')
     await lease.confirm().catch(() => call.destroy())
     const body = response.body === null ? Readable.from([]) : Readable.fromWeb(response.body)
+    body.on('error', (error) => call.isClosed || this.#warn(`a response was aborted, because its body failed`, error))
+    call.onClose(() => body.destroy())
+    // Node.js is stricter than `Headers`, and later on, a bad header could only drop the connection.
+    for (const [name, value] of response.headers) validateHeaderValue(name, value)
     body.once('end', () => {
       isComplete = true
     })
-    if (method === 'HEAD') body.on('error', () => {}).destroy()
     call.respond(response.status, [...response.headers], method === 'HEAD' ? undefined : body, method)
   }
 
@@ -154,9 +157,15 @@ export class Requests<Item, Data> {
 
   #fail(exchange: Exchange, error: unknown, otherwise: number): void {
     const status = statusOf(error) ?? otherwise
-    const problem = `onePerKey ${JSON.stringify(this.#name)}: a request failed with ${status}: ${messageOf(error)}`
-    if (status >= 500) this.#cluster[EXTENSIONS].warn('object-failed', problem)
+    if (status >= 500) this.#warn(`a request failed with ${status}`, error)
     exchange.fail(status)
+  }
+
+  #warn(problem: string, error: unknown): void {
+    this.#cluster[EXTENSIONS].warn(
+      'object-failed',
+      `onePerKey ${JSON.stringify(this.#name)}: ${problem}: ${messageOf(error)}`,
+    )
   }
 }
 
