@@ -558,3 +558,24 @@ it('a leaving instance refuses to forward a new WebSocket, which would hold up i
   await until(() => two.cluster.status === 'leaving')
   assert.equal(await connect(two, `/${key}`), 503)
 })
+
+it('pipelined requests are answered in order, and all are aborted if the client disconnects', LIMIT, async (t) => {
+  const [key, one, two] = await start('one', 'two')
+  const warnings: string[] = []
+  const warned = ({ name }: Error): void => void warnings.push(name)
+  process.on('warning', warned)
+  t.after(() => process.off('warning', warned))
+  const numbers = Array.from({ length: 12 }, (_, number) => `x-number: ${number}`)
+  const get = (path: string): string => `GET /${key}/${path} HTTP/1.1\r\nHost: a\r\n\r\n`
+  for (const instance of [one, two]) {
+    const requests = numbers.map((_, number) => get(`headers?x-number=${number}`)).join('')
+    assert.deepEqual((await send(instance, `${requests}GET / HTTP/1.0`, '', '')).match(/x-number: \d+/g), numbers)
+    seen.length = 0
+    const client = connectTcp(instance.port, '127.0.0.1')
+    client.write(get('stream').repeat(3))
+    await until(() => seen.length === 3)
+    client.destroy()
+    await until(() => seen.filter((each) => each === 'abort').length === 3)
+  }
+  assert.ok(!warnings.includes('MaxListenersExceededWarning'))
+})

@@ -120,12 +120,12 @@ export class NodeCall extends Call {
     this.input = request
     this.output = response as ServerResponse
     const { socket } = request
-    // With pipelining, only the first response emits `close` when the client disconnects.
-    for (const emitter of [this.output, socket]) emitter.once('close', this.close)
+    const closers = closersOf(socket).add(this.close)
+    this.output.once('close', this.close)
     // When its client resets the stream, an HTTP/2 request emits this and then ends as if the body were complete.
     request.once('aborted', this.close)
     this.onClose(() => {
-      socket.off('close', this.close)
+      closers.delete(this.close)
       request.unpipe().resume() // The connection's next request is stuck behind the unread body.
     })
     if (socket.destroyed || response.writableEnded) this.close()
@@ -270,6 +270,20 @@ export function webStreamOf(source: Readable, onRead?: (isReading: boolean) => v
     else controller.enqueue(value)
   }
   return new ReadableStream({ pull, cancel: () => void source.destroy() }, { highWaterMark: 0 })
+}
+
+const closersBySocket = new WeakMap<Socket, Set<() => void>>()
+
+/** Returns the functions to call when a socket closes. With pipelining, only the first response emits `close`, and a
+ *  listener for each request would let a client trigger a MaxListenersExceededWarning. */
+function closersOf(socket: Socket): Set<() => void> {
+  const closers = closersBySocket.get(socket) ?? new Set()
+  if (!closersBySocket.has(socket))
+    socket.once('close', () => {
+      for (const close of closers) close()
+    })
+  closersBySocket.set(socket, closers)
+  return closers
 }
 
 /** Returns the headers as middleware left them, without HTTP/2's pseudo-headers. */
