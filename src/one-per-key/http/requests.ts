@@ -13,6 +13,8 @@ import { type Envelope, type Handle, MemberRequests } from './member-requests.ts
 
 /** How long a request isAtMostOnce for an instance to accept it. */
 const REACH_MS = 15_000
+/** How long a handler that may be changing its object keeps it open after the client has disconnected. */
+const ABANDONED_MS = 30_000
 const MAX_KEY_LENGTH = 1000
 const MAX_DATA_BYTES = 1_048_576
 
@@ -111,16 +113,25 @@ export class Requests<Item, Data> {
     // A long-polling GET may be waiting for the object's signal. Other requests finish before that signal, like messages.
     const isWork = exchange instanceof Call && !isRetryable(envelope.method)
     lease.attach(isWork ? { destroy: () => exchange.destroy() } : exchange)
-    exchange.onClose(lease.release)
+    let isWorking = false
+    let cancelTimer = (): void => {}
+    exchange.onClose(() => {
+      if (isWorking) cancelTimer = this.#cluster[EXTENSIONS].after(ABANDONED_MS, lease.release)
+      else lease.release()
+    })
     try {
       if (sent !== undefined) await sent
       if (exchange.isClosed) return
+      isWorking = isWork
       const data = envelope.data === undefined ? undefined : JSON.parse(envelope.data)
       if (exchange instanceof Call) await this.#fetch(lease, envelope, exchange, data)
       else await this.#upgrade(lease.item, envelope, exchange.output as Socket, data)
     } catch (error) {
       if (!exchange.isClosed) this.#fail(exchange, error, 500)
     }
+    isWorking = false
+    cancelTimer()
+    if (exchange.isClosed) lease.release()
   }
 
   async #fetch(lease: Lease<Item>, head: Head, call: Call, data: Data): Promise<void> {

@@ -95,3 +95,39 @@ it("a leave waits for a request that hasn't reached an object yet, so the client
   await left
   await cluster.close()
 })
+
+describe('a POST whose client has disconnected', () => {
+  async function abandon() {
+    let finish = (): void => {}
+    const { cluster, rooms } = await start(
+      () =>
+        new Promise((resolve) => {
+          finish = () => resolve(new Response())
+        }),
+    )
+    const client = new AbortController()
+    const response = rooms.fetch('a', new Request(URL, { method: 'POST', signal: client.signal }))
+    await cluster.run(1000)
+    client.abort()
+    assert.equal((await cluster.finish(response)).status, 499)
+    return { cluster, rooms, finish }
+  }
+
+  it("keeps its object open until the handler returns, so a half-made change isn't saved", async () => {
+    const { cluster, rooms, finish } = await abandon()
+    await cluster.finish(rooms.evict('a'))
+    await cluster.run(5000)
+    assert.equal(rooms.size, 1)
+    finish()
+    await cluster.run(1000)
+    assert.equal(rooms.size, 0)
+    await cluster.close()
+  })
+
+  it("doesn't keep its object open forever if the handler hangs", async () => {
+    const { cluster, rooms } = await abandon()
+    await cluster.run(92_000)
+    assert.equal(rooms.size, 0)
+    await cluster.close()
+  })
+})
