@@ -5,6 +5,8 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { Agent, createServer, get, type IncomingMessage, type Server } from 'node:http'
 import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2'
+import https from 'node:https'
+import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -15,7 +17,7 @@ import { EXTENSIONS } from '../../src/membership/extensions.ts'
 import { FetchCall } from '../../src/one-per-key/http/exchange.ts'
 import { MemberRequests } from '../../src/one-per-key/http/member-requests.ts'
 import { keyIn, onePerKey } from '../../src/one-per-key/index.ts'
-import { freeAddress, LIMIT } from './support.ts'
+import { freeAddress, LIMIT, turns } from './support.ts'
 
 interface Instance {
   readonly cluster: Membership
@@ -25,18 +27,23 @@ interface Instance {
   readonly port: number
 }
 
+/** More than fits into the socket buffers along the way. */
+const LARGE_MB = 64
 const SECRET_KEY = Buffer.alloc(32, 7)
 const instances: Instance[] = []
 const saved = new Map<string, string[]>()
 /** What the handlers have seen. */
 const seen: string[] = []
+/** Holds up `open`. */
+let opening: Promise<void> | undefined
 const sockets = new WebSocketServer({ noServer: true })
 const forbidden = Object.assign(new Error('not for you'), { status: 403 })
 
 /** A room appends each request body to its list. The last part of the path selects another behaviour. */
 function roomsOf(cluster: Membership, at: string) {
   return onePerKey(cluster, 'room', {
-    open(id, signal) {
+    async open(id, signal) {
+      await opening
       if (id === 'missing') throw Object.assign(new Error(`no ${id}`), { status: 404 })
       if (id === 'broken') throw new Error('no database')
       return { id, at, signal, texts: [...(saved.get(id) ?? [])], streams: [] as ReadableStreamDefaultController[] }
@@ -78,6 +85,13 @@ function roomsOf(cluster: Membership, at: string) {
         )
         if (!searchParams.has('later')) await read
         return new Response(null, { status: 202 })
+      }
+      if (pathname.endsWith('/status'))
+        return new Response(null, { status: Number(searchParams.get('code')), headers: { etag: '"1"' } })
+      if (pathname.endsWith('/large')) {
+        const pull = (controller: ReadableStreamDefaultController): void =>
+          seen.push('chunk') > LARGE_MB + 1 ? controller.close() : controller.enqueue(new Uint8Array(1_000_000))
+        return new Response(new ReadableStream({ pull }))
       }
       if (pathname.endsWith('/forbidden')) throw forbidden
       if (pathname.endsWith('/nothing')) return undefined as never
@@ -197,6 +211,7 @@ afterEach(async () => {
     await cluster.close()
   }
   saved.clear()
+  opening = undefined
   seen.length = 0
 })
 
@@ -578,4 +593,118 @@ it('pipelined requests are answered in order, and all are aborted if the client 
     await until(() => seen.filter((each) => each === 'abort').length === 3)
   }
   assert.ok(!warnings.includes('MaxListenersExceededWarning'))
+})
+
+it('HEAD, 204 and 304 have headers but no body, and header values outside ASCII survive', LIMIT, async () => {
+  const [key, one] = await start('one', 'two')
+  for (const way of ways()) {
+    for (const code of [204, 304]) {
+      const { status, headers, body } = await way(`/${key}/status?code=${code}`)
+      assert.deepEqual([status, headers.get('etag'), body], [code, '"1"', null])
+    }
+    const head = await way(`/${key}/stream`, { method: 'HEAD' })
+    assert.deepEqual([head.headers.get('content-type'), await head.text()], ['text/event-stream', ''])
+    const file = await way(`/${key}/headers?content-length=5&content-disposition=attachment; filename=résumé.pdf`)
+    assert.deepEqual(
+      [file.headers.get('content-disposition'), await file.text()],
+      ['attachment; filename=résumé.pdf', 'short'],
+    )
+  }
+  await until(() => seen.filter((each) => each === 'cancel').length === 4)
+  await closeRoom(one, key)
+})
+
+it('reading the body fails if the client disconnects, or if the response is already complete', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  for (const { port } of [one, two])
+    for (const query of ['', '?later']) {
+      seen.length = 0
+      const client = connectTcp(port, '127.0.0.1')
+      client.write(`POST /${key}/read${query} HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\nhalf`)
+      await until(() => seen.length > 0)
+      if (query === '') client.resetAndDestroy()
+      await until(() => seen.length > 1)
+      assert.equal(seen[1], 'read failed')
+      client.destroy()
+    }
+  await closeRoom(one, key)
+})
+
+it('a large response is only produced as fast as the client reads it, and arrives whole', LIMIT, async () => {
+  const [key, , two] = await start('one', 'two')
+  const [response] = await once(get(`${two.url}/${key}/large`), 'response')
+  for (let before = 0; before < seen.length; await turns(200)) before = seen.length
+  assert.ok(seen.length < LARGE_MB, `${seen.length} MB`)
+  let bytes = 0
+  for await (const chunk of response) bytes += chunk.length
+  assert.equal(bytes, LARGE_MB * 1_000_000)
+})
+
+it('a burst of WebSockets stays within the limit for handshakes', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const greetings = await Promise.all(Array.from({ length: 150 }, () => connect(two, `/${key}`)))
+  assert.deepEqual(new Set(greetings), new Set(['one ada false']))
+  assert.equal(one.cluster.stats().warnings['limit-exceeded'], undefined)
+})
+
+it('forwarding works while a tracing agent rewrites the headers of `https.request`', LIMIT, async (t) => {
+  const [key, , two] = await start('one', 'two')
+  const { request } = https
+  const traced = t.mock.method(https, 'request', (options: https.RequestOptions) =>
+    request({ ...options, headers: { ...options.headers, traceparent: 'x' } }),
+  )
+  syncBuiltinESMExports()
+  t.after(() => [traced.mock.restore(), syncBuiltinESMExports()])
+  assert.match(await (await fetch(`${two.url}/${key}`, { headers: { 'x-note': 'kept' } })).text(), /"note":"kept"/)
+  assert.equal(await connect(two, `/${key}`), 'one ada false')
+  assert.ok(traced.mock.callCount() >= 2)
+})
+
+it('an instance without objects forwards requests, and one without `onePerKey` gets none', LIMIT, async (t) => {
+  const [, one] = await start('one')
+  const member = async (name: string) =>
+    new Membership({ name, bind: await freeAddress(), secretKey: SECRET_KEY.toString('base64') })
+  const [gateway, older] = [await member('gateway'), await member('older')]
+  t.after(() => Promise.all([gateway.close(), older.close()]))
+  const rooms = onePerKey(gateway, 'room')
+  for (const cluster of [older, gateway]) await cluster.join([one.cluster.local.address])
+  for (let key = 0; key < 12; key++) assert.equal((await rooms.fetch(`${key}`, new Request(one.url))).status, 201)
+  assert.equal(one.rooms.size, 12)
+})
+
+it("a key that isn't a string gets 500, and no warning quotes a request's URL or headers", LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const warnings: string[] = []
+  for (const { cluster } of [one, two]) cluster.on('warning', ({ message }) => warnings.push(message))
+  const request = new Request(`${two.url}/nothing?secret`, { headers: { authorization: 'secret' } })
+  assert.equal((await two.rooms.fetch(Promise.resolve(key) as never, request)).status, 500)
+  assert.equal(one.rooms.size, 0)
+  assert.equal((await two.rooms.fetch(key, request)).status, 500)
+  assert.match(`${warnings}`, /must be a string.*must return a Response/)
+  assert.doesNotMatch(`${warnings}`, /secret/)
+})
+
+it('a peer that sends garbage, or disconnects while its object is opening, does no harm', LIMIT, async () => {
+  const [key, one] = await start('one')
+  for (const header of ['', 'rollcall: !\r\n', `rollcall: ${btoa('null')}\r\n`, '\0\r\n']) {
+    const peer = dial(one, SECRET_KEY)
+    peer.write(`GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n${header}\r\n`)
+    assert.match((await peer.toArray()).join(''), /^HTTP\/1.1 (400|421)/)
+  }
+  const upgrade = ['Connection: upgrade', 'Upgrade: rollcall']
+  for (const head of [forwarded('GET', key), forwarded('POST', key), forwarded('GET', key, ...upgrade)]) {
+    let open = (): void => {}
+    opening = new Promise((resolve) => {
+      open = resolve
+    })
+    const peer = dial(one, SECRET_KEY).resume()
+    peer.write(head)
+    await until(() => one.rooms.size === 1)
+    await once(peer.end(), 'finish')
+    await turns()
+    open()
+    await turns()
+    await closeRoom(one, key)
+    peer.destroy()
+  }
 })
