@@ -708,3 +708,10 @@ it('a peer that sends garbage, or disconnects while its object is opening, does 
     peer.destroy()
   }
 })
+
+it('an upgrade request with a body gets a status like any other', LIMIT, async () => {
+  const [key, one, two] = await start('one', 'two')
+  const rest = ['Host: a', 'Connection: upgrade', 'Upgrade: websocket', 'Content-Length: 100', '', 'half']
+  for (const instance of [one, two])
+    assert.match(await send(instance, `POST /${key}/forbidden HTTP/1.1`, ...rest), /^HTTP\/1.1 403/)
+})

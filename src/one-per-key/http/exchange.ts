@@ -211,20 +211,21 @@ export class FetchCall extends Call {
 
 /** A request to switch protocols, typically to WebSocket. */
 export class Upgrade extends Exchange {
-  readonly input: Socket
-  readonly output: Socket
+  /** Not always a `net.Socket`: Node.js 26 wraps it if the request has a body. */
+  readonly input: Duplex
+  readonly output: Duplex
   readonly #request: IncomingMessage
   /** A keep-alive connection may have carried earlier responses. */
   readonly #writtenBefore: number
 
   constructor(request: IncomingMessage, socket: Duplex, first: Uint8Array) {
     super()
-    this.input = this.output = socket as Socket
+    this.input = this.output = socket
     this.#request = request
-    this.#writtenBefore = this.output.bytesWritten
+    this.#writtenBefore = this.#bytesWritten()
     socket.on('error', () => {}).once('close', this.close)
     // The server allows half-open sockets, so a client that has disconnected would otherwise keep its object open.
-    socket.once('end', () => this.output.destroySoon())
+    socket.once('end', () => this.#flushAndClose())
     if (socket.readableEnded) socket.destroy()
     if (socket.destroyed) this.close()
     else if (first.length > 0) socket.unshift(first)
@@ -239,13 +240,21 @@ export class Upgrade extends Exchange {
    *  @param status for a client that's still waiting for its handshake */
   end(status = 503): void {
     const head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`
-    if (this.output.writable && this.output.bytesWritten === this.#writtenBefore) this.output.write(head)
-    this.output.destroySoon()
+    if (this.output.writable && this.#bytesWritten() === this.#writtenBefore) this.output.write(head)
+    this.#flushAndClose()
   }
 
   fail(status: number): void {
-    if (this.output.bytesWritten === this.#writtenBefore) this.end(status)
+    if (this.#bytesWritten() === this.#writtenBefore) this.end(status)
     else this.output.destroy()
+  }
+
+  #bytesWritten(): number {
+    return (this.output as Partial<Socket>).bytesWritten ?? this.#request.socket.bytesWritten
+  }
+
+  #flushAndClose(): void {
+    this.output.end(() => this.output.destroy())
   }
 }
 
