@@ -255,6 +255,20 @@ it('a message has types and reaches the room, and a crashed instance is replaced
   assert.equal(await two.rooms.send(key, 'where'), 'two')
 })
 
+it("a request is forwarded to the member's own address", {
+  ...LIMIT,
+  skip: process.platform !== 'linux',
+}, async (t) => {
+  // Unlike on macOS, all of 127.0.0.0/8 is loopback on Linux.
+  const [holder, gateway] = ['127.0.0.2', '127.0.0.3'].map((ip) => new Membership({ name: ip, bind: `${ip}:0` }))
+  t.after(() => Promise.all([holder!.close(), gateway!.close()]))
+  onePerKey(holder!, 'room', { open: (id) => id, fetch: (id) => new Response(id) })
+  await holder!.start()
+  await gateway!.join([holder!.local.address])
+  const response = await onePerKey(gateway!, 'room').fetch('lobby', new Request('http://localhost/'))
+  assert.equal(await response.text(), 'lobby')
+})
+
 it('a request that fails gets a status', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')
   const statuses = { '/': 404, '/%': 404, '/missing': 404, '/broken': 503, [`/${key}/forbidden`]: 403 }

@@ -166,8 +166,10 @@ export class MemberRequests {
   forward(to: Member, envelope: Envelope, exchange: Exchange, limitMs: number): Promise<boolean | string> {
     // For at-most-once delivery, the body is held back until the peer has accepted the request.
     const isAtMostOnce = exchange instanceof Call && !isRetryable(envelope.method)
+    const { host, port } = parseAddress(to.address) as Address
     const options: RequestOptions = {
-      ...(parseAddress(to.address) as Address),
+      host,
+      port,
       agent: this.#agent,
       method: isAtMostOnce ? 'POST' : 'GET',
       headers: { [HEADER]: encode(envelope), ...(exchange instanceof Upgrade && UPGRADE) },

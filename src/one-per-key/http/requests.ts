@@ -4,14 +4,13 @@ import { IncomingMessage, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, PassThrough, Readable } from 'node:stream'
 import { messageOf, TimeoutError } from '../../base/errors.ts'
-import { EXTENSIONS } from '../../membership/extensions.ts'
-import type { Membership } from '../../membership/membership.ts'
+import type { Kind } from '../kind.ts'
 import { type Lease, type Objects, statusOf } from '../objects.ts'
 import type { Redirect, Router } from '../router.ts'
 import { Call, type Exchange, type Head, isRetryable, webStreamOf, withStatus } from './exchange.ts'
 import { type Envelope, type Handle, MemberRequests } from './member-requests.ts'
 
-/** How long a request isAtMostOnce for an instance to accept it. */
+/** How long a request waits for an instance to accept it. */
 const REACH_MS = 15_000
 /** How long a handler that may be changing its object keeps it open after the client has disconnected. */
 const ABANDONED_MS = 30_000
@@ -30,8 +29,7 @@ export interface RequestHandlers<Item, Data> {
 }
 
 export class Requests<Item, Data> {
-  readonly #name: string
-  readonly #cluster: Membership
+  readonly #kind: Kind
   readonly #router: Router
   readonly #objects: Objects<Item> | undefined
   readonly #handlers: RequestHandlers<Item, Data>
@@ -39,28 +37,21 @@ export class Requests<Item, Data> {
   readonly #inFlight = new Set<Exchange>()
 
   /** @param objects absent if this member only forwards */
-  constructor(
-    name: string,
-    cluster: Membership,
-    router: Router,
-    objects: Objects<Item> | undefined,
-    handlers: RequestHandlers<Item, Data>,
-  ) {
-    this.#name = name
-    this.#cluster = cluster
+  constructor(kind: Kind, router: Router, objects: Objects<Item> | undefined, handlers: RequestHandlers<Item, Data>) {
+    this.#kind = kind
     this.#router = router
     this.#objects = objects
     this.#handlers = handlers
     const closed = (exchange: Exchange) => new Promise<void>((resolve) => exchange.onClose(resolve))
-    cluster[EXTENSIONS].onLeave(() => Promise.all(Array.from(this.#inFlight, closed)))
+    kind.points.onLeave(() => Promise.all(Array.from(this.#inFlight, closed)))
     if (handlers.fetch ?? handlers.upgrade)
-      MemberRequests.of(cluster).receive(name, (envelope) => this.#admit(envelope))
+      MemberRequests.of(kind.cluster).receive(kind.name, (envelope) => this.#admit(envelope))
   }
 
   /** Resolves when the request has reached its object, or has been answered with an error status. Never rejects. */
   async send(key: unknown, exchange: Exchange, data: unknown): Promise<void> {
-    const [name, cluster] = [this.#name, this.#cluster]
-    const { clock } = cluster[EXTENSIONS]
+    const { name, cluster, points } = this.#kind
+    const { clock } = points
     this.#inFlight.add(exchange)
     exchange.onClose(() => this.#inFlight.delete(exchange))
     try {
@@ -83,7 +74,7 @@ export class Requests<Item, Data> {
   }
 
   async #attempt(to: string, envelope: Envelope, exchange: Exchange, limitMs: number): Promise<true | Redirect> {
-    const member = this.#cluster.member(to)
+    const member = this.#kind.cluster.member(to)
     if (member?.isSelf) {
       const handle = await this.#admit(envelope)
       if (typeof handle === 'string') return handle
@@ -91,11 +82,11 @@ export class Requests<Item, Data> {
       return true
     }
     // A new event stream or WebSocket would hold up the leave.
-    if (this.#cluster.status === 'leaving') {
+    if (this.#kind.cluster.status === 'leaving') {
       exchange.end()
       if (!(exchange instanceof Call)) return true
     }
-    return (member && (await MemberRequests.of(this.#cluster).forward(member, envelope, exchange, limitMs))) || ''
+    return (member && (await MemberRequests.of(this.#kind.cluster).forward(member, envelope, exchange, limitMs))) || ''
   }
 
   async #admit(envelope: Envelope): Promise<Handle | Redirect> {
@@ -116,7 +107,7 @@ export class Requests<Item, Data> {
     let isWorking = false
     let cancelTimer = (): void => {}
     exchange.onClose(() => {
-      if (isWorking) cancelTimer = this.#cluster[EXTENSIONS].after(ABANDONED_MS, lease.release)
+      if (isWorking) cancelTimer = this.#kind.points.after(ABANDONED_MS, lease.release)
       else lease.release()
     })
     try {
@@ -173,10 +164,7 @@ export class Requests<Item, Data> {
   }
 
   #warn(problem: string, error: unknown): void {
-    this.#cluster[EXTENSIONS].warn(
-      'object-failed',
-      `onePerKey ${JSON.stringify(this.#name)}: ${problem}: ${messageOf(error)}`,
-    )
+    this.#kind.warn(`${problem}: ${messageOf(error)}`)
   }
 }
 

@@ -26,7 +26,7 @@ describe('an idle object', () => {
 
   it('stays open while a handler runs, however long that takes', async () => {
     const lab = await Lab.start(['a'])
-    lab.from('a').send('k', 'work', 90_000).catch(String)
+    void lab.from('a').send('k', 'work', 90_000) // It times out, which must not be an unhandled rejection.
     await lab.cluster.run(140_000)
     assert.equal(lab.from('a').size, 1)
     await lab.cluster.run(15_000)
