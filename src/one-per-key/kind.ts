@@ -18,6 +18,8 @@ export class Kind {
   readonly tags: Tags
   readonly cluster: Membership
   readonly points: ExtensionPoints
+  /** See `ObjectStats`. */
+  readonly counts = { opened: 0, forwarded: 0, dropped: 0 }
   #tick: Promise<void> | undefined
   #endTick = (): void => {}
 

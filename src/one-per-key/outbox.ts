@@ -86,6 +86,7 @@ export class Outbox {
       }
       if (typeof reply !== 'object') continue
       round.hasDelivered = true
+      if (round.to !== this.#kind.cluster.local.name) this.#kind.counts.forwarded++
       queue.delivered = Math.max(queue.delivered, ticket.id)
       if (reply.error === undefined) return reply.response
       const error = Object.assign(

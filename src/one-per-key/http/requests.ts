@@ -86,7 +86,9 @@ export class Requests<Item, Data> {
       exchange.end()
       if (!(exchange instanceof Call)) return true
     }
-    return (member && (await MemberRequests.of(this.#kind.cluster).forward(member, envelope, exchange, limitMs))) || ''
+    const result = member && (await MemberRequests.of(this.#kind.cluster).forward(member, envelope, exchange, limitMs))
+    if (result === true) this.#kind.counts.forwarded++
+    return result || ''
   }
 
   async #admit(envelope: Envelope): Promise<Handle | Redirect> {

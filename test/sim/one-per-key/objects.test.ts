@@ -1,6 +1,8 @@
 // The life of an object on one member (src/one-per-key/objects.ts).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { Membership } from '../../../src/index.ts'
+import { onePerKey } from '../../../src/one-per-key/index.ts'
 import { keys, Lab } from './lab.ts'
 
 const never = (): Promise<never> => new Promise(() => {})
@@ -271,5 +273,27 @@ it('`close` drops all objects without `save`, fails their handlers, and warns', 
   await lab.cluster.run(2000)
   assert.deepEqual([lab.stepsOf('k'), lab.from('a').size], [['open a', 'abort a', 'close a'], 0])
   assert.match(`${lab.warnings}`, /objects-dropped: .* dropped "k" without waiting for save\(\): this instance closed/)
+  await lab.cluster.close()
+})
+
+it('`stats` and `metrics` count the objects of each kind', async () => {
+  const lab = await Lab.start(['a', 'gate'])
+  const [a, gate] = [lab.cluster.member('a'), lab.cluster.member('gate')]
+  onePerKey(gate, 'a "quoted"\\\n')
+  lab.save = ({ key }) => key === 'k0' && fail('a constraint')
+  await lab.add('gate', keys(5))
+  await lab.add('a', keys(5))
+  await lab.finish(Promise.all(keys(2).map((key) => lab.from('a').evict(key))))
+  await lab.cluster.run(100)
+  assert.deepEqual(a.stats().objects, { list: { open: 4, unsaved: 1, opened: 5, forwarded: 0, dropped: 0 } })
+  const samples = (member: Membership): string[] => member.metrics().match(/^rollcall_objects.* [1-9]$/gm) ?? []
+  assert.deepEqual(samples(gate), ['rollcall_objects_forwarded_total{kind="list"} 5'])
+  assert.ok(gate.metrics().includes(String.raw`rollcall_objects_open{kind="a \"quoted\"\\\n"} 0`))
+  await lab.finish(a.close())
+  await lab.cluster.run(100)
+  assert.deepEqual(samples(a), [
+    'rollcall_objects_opened_total{kind="list"} 5',
+    'rollcall_objects_dropped_total{kind="list"} 4',
+  ])
   await lab.cluster.close()
 })
