@@ -1,0 +1,25 @@
+// Histories in which `npm run explore` or the model in docs/decisions/0006-directory.pml has found a bug in onePerKey.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { keys, Lab } from './one-per-key/lab.ts'
+
+it("a request for an object that can't be saved doesn't block the event loop of a leaving member", async () => {
+  const lab = await Lab.start(['a', 'b', 'c'], { expectedMembers: 3 })
+  const [key] = await lab.keysOn('c')
+  lab.work = (copy) => copy.sleep(15_000)
+  const working = lab.from('c').send(key, 'work', undefined, { timeoutMs: 60_000 })
+  working.catch(() => {})
+  await lab.cluster.run(10)
+  lab.cluster.partition([['a', 'b'], ['c']])
+  await lab.cluster.run(12_000)
+  const left = lab.leave('c', 20_000)
+  await lab.cluster.run(17_000)
+  // Virtual time stands still in a busy loop, so without this limit the test would hang.
+  const { clock } = lab.cluster.host('c')
+  const now = clock.now.bind(clock)
+  let calls = 0
+  clock.now = () => now() + (++calls > 20_000 ? 1000 : 0)
+  await assert.rejects(lab.finish(lab.from('c').send(key, 'add', 'item', { timeoutMs: 100 })))
+  assert.ok(calls < 20_000, 'the member was in a busy loop')
+  await lab.finish(left)
+})
