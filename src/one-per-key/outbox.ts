@@ -79,6 +79,11 @@ export class Outbox {
         reply = await this.#kind.cluster
           .send(round.to, channelOf(this.#kind.name), envelope, { timeoutMs: leftMs })
           .catch(retryIfUnsent)
+        // `#round` has stopped waiting for this message, so later ones may have overtaken it.
+        if (!queue.tickets.has(ticket)) {
+          const error = new TransportError(`${this.#about(key)}: ${round.to} was declared dead before it responded`)
+          throw typeof reply === 'string' ? error : maybeHandled(error)
+        }
       } finally {
         ticket.round = undefined
         if (typeof reply === 'string') round.refusal ??= reply

@@ -23,3 +23,17 @@ it("a request for an object that can't be saved doesn't block the event loop of 
   assert.ok(calls < 20_000, 'the member was in a busy loop')
   await lab.finish(left)
 })
+
+it('a message that a frozen member refuses when it wakes up is not handled after later ones', async () => {
+  const lab = await Lab.start(['a', 'b', 'c'])
+  const [key] = await lab.keysOn('c', 'first')
+  await lab.add('a', [key], 'second')
+  lab.cluster.pause('c')
+  const early = lab.from('a').send(key, 'add', 'early', { timeoutMs: 60_000 })
+  early.catch(() => {})
+  await lab.cluster.until(() => lab.cluster.allSee('c', 'dead'))
+  await lab.add('a', [key], 'late')
+  lab.cluster.resume('c')
+  await assert.rejects(lab.finish(early), /c was declared dead before it responded/)
+  assert.deepEqual(await lab.read('a', [key]), [['late']])
+})
