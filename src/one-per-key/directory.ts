@@ -36,6 +36,8 @@ const WATCH_MS = 1000
 interface Greeting {
   /** See `Peer`. */
   readonly token: number
+  /** The receiver's token, as the sender has last heard it. Without it, a request only gets a greeting back. */
+  readonly yourToken: number | undefined
   readonly servedWithout: boolean
 }
 
@@ -204,13 +206,15 @@ export class Directory {
     const response = (await sent.catch(() => undefined)) as (Greeting & { answer: unknown }) | null | undefined
     if (!response || this.#peers.get(name) !== peer) return response && null
     this.#greeted(peer, response)
-    peer.servedWithout = false
+    if (response.yourToken === peer.token) peer.servedWithout = false
     return response.answer
   }
 
   async #respond(request: Request & Greeting, from: string): Promise<(Greeting & { answer: unknown }) | null> {
     const peer = this.#peers.get(from)
     if (peer === undefined) return null
+    // A request can wait for a connection while this member is declared dead and restarts, and is then out of date.
+    if (request.yourToken !== peer.token) return { answer: null, ...greetingOf(peer) }
     this.#greeted(peer, request)
     const answer = await this.#answer(peer, request)
     return this.#peers.get(from) === peer ? { answer, ...greetingOf(peer) } : null
@@ -234,6 +238,6 @@ export class Directory {
   }
 }
 
-function greetingOf({ token, servedWithout }: Peer): Greeting {
-  return { token, servedWithout }
+function greetingOf({ token, theirToken, servedWithout }: Peer): Greeting {
+  return { token, yourToken: theirToken, servedWithout }
 }

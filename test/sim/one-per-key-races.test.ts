@@ -1,6 +1,6 @@
 // Histories in which `npm run explore` or the model in docs/decisions/0006-directory.pml has found a bug in onePerKey.
 import assert from 'node:assert/strict'
-import { it } from 'node:test'
+import { describe, it } from 'node:test'
 import { keys, Lab } from './one-per-key/lab.ts'
 
 it("a request for an object that can't be saved doesn't block the event loop of a leaving member", async () => {
@@ -36,4 +36,36 @@ it('a message that a frozen member refuses when it wakes up is not handled after
   lab.cluster.resume('c')
   await assert.rejects(lab.finish(early), /c was declared dead before it responded/)
   assert.deepEqual(await lab.read('a', [key]), [['late']])
+})
+
+describe('a restarted member ignores a request that was meant for its previous process', () => {
+  /** Returns a cluster in which b is dead, and c has served without it while a request to b waits for a connection. */
+  async function withWaitingRequest(): Promise<Lab> {
+    const lab = await Lab.start(['a', 'b'], {}, 4)
+    lab.cluster.crash('b', { how: 'unplugged' })
+    await lab.cluster.start(['c'])
+    await lab.cluster.until(() => lab.cluster.allSee('b', 'dead'))
+    await lab.add('c', keys(30))
+    return lab
+  }
+
+  it('which says that its sender has no objects', async () => {
+    const lab = await withWaitingRequest()
+    for (const name of ['a', 'b']) lab.cluster.cut(name, 'c', { kind: 'packets', isOneWay: true })
+    await lab.cluster.restart('b')
+    lab.cluster.at(lab.cluster.now + 4000, () => lab.cluster.heal())
+    await lab.add('b', keys(30))
+    assert.deepEqual([...lab.twice], [])
+  })
+
+  it('whose old token would make it drop its new objects', async () => {
+    const lab = await withWaitingRequest()
+    await lab.cluster.restart('b')
+    await lab.add('b', keys(30, 'new'))
+    await lab.cluster.run(10_000)
+    assert.deepEqual(
+      lab.copies.filter(({ isClosed }) => isClosed),
+      [],
+    )
+  })
 })
