@@ -7,21 +7,23 @@
 //     ◄──the keys open on Y for which X outranks Y──    and Y's promise to open no more of those
 //
 // 1. X opens a key only if it has the list of every peer, and no list names the key.
-// 2. If peers outrank X but aren't ready, X first asks each of them to release that key. A member that has released a
-//    key reads X's list again before it opens anything.
-// 3. Two members exchange lists only while they know the same members. So if two join at the same time, a member that
-//    they both know makes one of them wait for the other. The first members of a cluster may have none in common, so
-//    they wait `FIRST_MS` for gossip about each other.
+// 2. A peer that outranks X but isn't ready opens nothing, so X asks it to release the key instead. The peer agrees
+//    unless it has the key open. X's list then no longer tells it everything, so it reads that again once it's ready.
+// 3. Two members exchange lists only if they know the same members. If two join at the same time, an older member hears
+//    of one first, and then gives the other no list until that one knows the first too. The very first members have no
+//    older one, so they wait `FIRST_MS` for gossip about each other.
 //
-// That's enough until a running member is declared dead, and its peers go on without its list. One rule covers that:
+// That's enough until a running member is declared dead. Once a second member agrees that it's dead, its peers go on
+// without its list. If it was only a false positive, its objects may be outdated, and one rule covers that:
 //
-// 4. A member that learns that a peer has served without it drops all its objects, without saving them. doubt.ts stops
-//    a member from serving and saving until it has had the chance to learn.
+// 4. A member drops all its objects, without saving them, when a peer says that it has served without it, meaning that
+//    it was free to open keys without that member's list. doubt.ts keeps a member from serving and saving until it has
+//    had the chance to hear that.
 //
 // In a split brain each side has served without the other, and neither knows whose data is newer. Both then keep their
 // objects, and lists.ts drops the older copy of any key that's open twice.
 // Source: docs/decisions/0006-one-rule-for-outdated-objects.md.
-import type { Member } from '../serf/members.ts'
+import { isAliveOrSuspect, type Member } from '../serf/members.ts'
 import { Doubt } from './doubt.ts'
 import type { Kind } from './kind.ts'
 import { type Holder, type ListRequest, Lists, POLL_MS } from './lists.ts'
@@ -34,6 +36,8 @@ const WATCH_MS = 1000
 
 /** Part of every request and response between two peers. */
 interface Greeting {
+  /** Random, and the same for as long as the sender's process runs. */
+  readonly run: number
   /** See `Peer`. */
   readonly token: number
   /** The receiver's token, as the sender has last heard it. Without it, a request only gets a greeting back. */
@@ -41,7 +45,11 @@ interface Greeting {
   readonly servedWithout: boolean
 }
 
-type Request = ListRequest | { readonly type: 'hello' } | { readonly type: 'release'; readonly key: string }
+type Request =
+  | ListRequest
+  | { readonly type: 'hello' }
+  | { readonly type: 'release'; readonly key: string }
+  | { readonly type: 'is-running'; readonly name: string }
 
 /** Another running member with objects of this kind. If it's declared dead and returns, it's a new `Peer`. */
 interface Peer {
@@ -49,18 +57,21 @@ interface Peer {
   readonly lists: Lists
   /** Random, so the peer can tell when this member has restarted, or has declared it dead and met it again. */
   readonly token: number
-  /** The peer's token for this member. */
-  theirToken?: number
+  /** What the peer has sent last. */
+  heard?: Pick<Greeting, 'run' | 'token'>
   /** Whether this member was serving without the peer when they met. Cleared once the peer has heard it. */
   servedWithout: boolean
   /** Whether this member has released a key to the peer since it last read its list. */
   hasReleased: boolean
+  /** True while this member has declared it dead, but no other has agreed. */
+  isDisputed: boolean
 }
 
 export class Directory {
   readonly doubt: Doubt
   readonly #kind: Kind
   readonly #holder: Holder
+  readonly #run: number
   readonly #peers = new Map<string, Peer>()
   /** The sorted names of this member and its peers. */
   #roster: readonly string[] = []
@@ -74,10 +85,11 @@ export class Directory {
   constructor(kind: Kind, holder: Holder) {
     this.#kind = kind
     this.#holder = holder
+    this.#run = kind.points.random()
     this.doubt = new Doubt(kind, holder, {
       roster: () => this.#roster,
       servedWith: () => this.#servedWith,
-      tokens: () => Array.from(this.#peers.values(), ({ theirToken }) => theirToken),
+      tokens: () => Array.from(this.#peers.values(), ({ heard }) => heard?.token),
       greetAll: () => this.#callEach([...this.#peers.values()], { type: 'hello' }),
     })
     kind.cluster.onMessage(`directory:${kind.name}`, (request: Request & Greeting, { from }) =>
@@ -92,8 +104,8 @@ export class Directory {
     return undefined
   }
 
-  /** Calls `open` if no member has a key, and no other one can open it. That's only true until `open` returns.
-   *  @returns otherwise the peer that has the key or won't release it, if there is one */
+  /** Calls `open` if no member has a key and no other one can open it. `open` must take the key before it returns.
+   *  @returns the peer that has the key or won't release it, if there is one */
   async claim(key: string, open: () => void): Promise<string | undefined> {
     const listed = this.listedOn(key)
     if (listed !== undefined || !this.#mayOpen()) return listed
@@ -102,7 +114,8 @@ export class Directory {
     const asked = [...this.#peers.values()].filter(({ member }) => !isReady || this.#outranks(member, key))
     if (asked.length > 0) {
       const answers = await this.#callEach(asked, { type: 'release', key })
-      if (!answers.every((answer) => answer === true)) return asked[answers.indexOf(false)]?.member.name
+      if (answers.some((answer) => answer !== true))
+        return asked.find((_, index) => answers[index] === false)?.member.name
       if (!this.#mayOpen() || this.#listCount !== listCount || this.#holder.entries.has(key)) return undefined
     }
     open()
@@ -114,6 +127,7 @@ export class Directory {
     for (const { lists } of this.#peers.values()) lists.closed(key)
   }
 
+  /** Whether this member is free to open keys. If so, it has served with its current peers, and remembers that. */
   #mayOpen(): boolean {
     const peers = [...this.#peers.values()]
     if (this.#kind.cluster.isReady) for (const peer of peers) if (peer.hasReleased) this.#read(peer)
@@ -136,15 +150,39 @@ export class Directory {
 
   #update(members: readonly Member[]): void {
     const running = new Map(members.map((member) => [member.name, member]))
-    const roster = [this.#kind.cluster.local.name, ...running.keys()].sort()
-    if (`${roster}` !== `${this.#roster}`) this.#roster = roster
-    for (const [name, peer] of this.#peers) {
-      peer.member = running.get(name) ?? peer.member
-      if (running.delete(name)) continue
-      peer.lists.stop()
-      this.#peers.delete(name)
+    for (const member of members) {
+      const peer = this.#peers.get(member.name)
+      if (peer === undefined) this.#meet(member)
+      else peer.member = member
     }
-    for (const member of running.values()) this.#meet(member)
+    for (const [name, peer] of this.#peers) if (!running.has(name) && !peer.isDisputed) void this.#forget(peer)
+    this.#peersChanged()
+  }
+
+  /** Removes a peer that has left or is dead. It first asks another peer about a death, because a member whose own
+   *  network has a hiccup declares healthy members dead for a moment, and they would all drop their objects. */
+  async #forget(peer: Peer): Promise<void> {
+    const { cluster, points } = this.#kind
+    const { name } = peer.member
+    const stateOf = ({ member }: Peer): unknown => cluster.member(member.name)?.state
+    const inState = (state: string): Peer[] => [...this.#peers.values()].filter((each) => stateOf(each) === state)
+    peer.isDisputed = true
+    for (let attempt = 0; stateOf(peer) === 'dead'; attempt++) {
+      const others = inState('alive').length > 0 ? inState('alive') : inState('suspect')
+      const other = others[points.random() % others.length]
+      const isRunning = other && (await this.#call(other, { type: 'is-running', name }))
+      if (isRunning === false || isRunning === undefined || !(await this.#kind.backOff(attempt))) break
+    }
+    peer.isDisputed = false
+    if (this.#kind.isPeer(cluster.member(name))) return
+    peer.lists.stop()
+    this.#peers.delete(name)
+    this.#peersChanged()
+  }
+
+  #peersChanged(): void {
+    const roster = [this.#kind.cluster.local.name, ...this.#peers.keys()].sort()
+    if (`${roster}` !== `${this.#roster}`) this.#roster = roster
     this.#watch()
   }
 
@@ -158,7 +196,14 @@ export class Directory {
       },
     })
     const servedWithout = this.#servedWith?.includes(member.name) === false
-    const peer: Peer = { member, lists, token: this.#kind.points.random(), servedWithout, hasReleased: false }
+    const peer: Peer = {
+      member,
+      lists,
+      token: this.#kind.points.random(),
+      servedWithout,
+      hasReleased: false,
+      isDisputed: false,
+    }
     this.#peers.set(member.name, peer)
     this.#read(peer)
   }
@@ -178,15 +223,21 @@ export class Directory {
   }
 
   /** Rule 4. A new token also means that the peer no longer remembers the promise that came with its list. */
-  #greeted(peer: Peer, { token, servedWithout }: Greeting): void {
-    const { theirToken } = peer
-    if (token === theirToken) return
-    peer.theirToken = token
-    const isSplitBrain = peer.servedWithout && !this.doubt.mayBeReplaced()
-    if (servedWithout && !isSplitBrain && this.#holder.entries.size > 0) {
-      this.#holder.dropAll(`${peer.member.name} had taken over while this member was unreachable`)
+  #greeted(peer: Peer, { run, token, servedWithout }: Greeting): void {
+    const { heard } = peer
+    if (token === heard?.token) return
+    peer.heard = { run, token }
+    // A peer that has restarted unnoticed is a new member too, which this one has served without.
+    const isMutual = peer.servedWithout || (heard !== undefined && heard.run !== run)
+    const isOutdated = servedWithout && (!isMutual || this.doubt.mayBeReplaced())
+    if (isOutdated && this.#holder.entries.size > 0) {
+      this.#holder.dropAll(`${peer.member.name} went on without this instance, so it may have newer data`)
       for (const each of this.#peers.values()) this.#read(each)
-    } else if (theirToken !== undefined) this.#read(peer)
+    } else if (heard !== undefined) this.#read(peer)
+  }
+
+  #greeting({ token, heard, servedWithout }: Peer): Greeting {
+    return { run: this.#run, token, yourToken: heard?.token, servedWithout }
   }
 
   #callEach(peers: readonly Peer[], request: Request): Promise<unknown[]> {
@@ -200,11 +251,12 @@ export class Directory {
     const sent = this.#kind.points.sendControl(
       name,
       `directory:${this.#kind.name}`,
-      { ...request, ...greetingOf(peer) },
+      { ...request, ...this.#greeting(peer) },
       timeoutMs,
     )
     const response = (await sent.catch(() => undefined)) as (Greeting & { answer: unknown }) | null | undefined
-    if (!response || this.#peers.get(name) !== peer) return response && null
+    if (response === undefined) return undefined
+    if (response === null || this.#peers.get(name) !== peer) return null
     this.#greeted(peer, response)
     if (response.yourToken === peer.token) peer.servedWithout = false
     return response.answer
@@ -214,16 +266,18 @@ export class Directory {
     const peer = this.#peers.get(from)
     if (peer === undefined) return null
     // A request can wait for a connection while this member is declared dead and restarts, and is then out of date.
-    if (request.yourToken !== peer.token) return { answer: null, ...greetingOf(peer) }
+    if (request.yourToken !== peer.token) return { answer: null, ...this.#greeting(peer) }
     this.#greeted(peer, request)
     const answer = await this.#answer(peer, request)
-    return this.#peers.get(from) === peer ? { answer, ...greetingOf(peer) } : null
+    return this.#peers.get(from) === peer ? { answer, ...this.#greeting(peer) } : null
   }
 
   #answer(peer: Peer, request: Request): unknown {
     switch (request.type) {
       case 'hello':
-        return peer.token
+        return peer.isDisputed ? null : peer.token
+      case 'is-running':
+        return isAliveOrSuspect(this.#kind.cluster.member(request.name))
       case 'release':
         if (this.#kind.cluster.isReady || this.#holder.entries.has(request.key)) return false
         peer.hasReleased = true
@@ -236,8 +290,4 @@ export class Directory {
         return peer.lists.nextPage(request)
     }
   }
-}
-
-function greetingOf({ token, theirToken, servedWithout }: Peer): Greeting {
-  return { token, yourToken: theirToken, servedWithout }
 }

@@ -59,11 +59,10 @@ export class Doubt {
   async #resolve(pausedMs: number): Promise<void> {
     const { roster, servedWith, tokens, greetAll } = this.#setup
     if (servedWith() === undefined) return
-    const { since = Number.POSITIVE_INFINITY, ...earlier } = this.#state ?? { pausedMs, tokens: tokens() }
     const state: State = {
-      since: Math.min(since, this.#kind.now() - pausedMs),
-      pausedMs: Math.max(earlier.pausedMs, pausedMs),
-      tokens: earlier.tokens,
+      since: Math.min(this.#state?.since ?? Number.POSITIVE_INFINITY, this.#kind.now() - pausedMs),
+      pausedMs: Math.max(this.#state?.pausedMs ?? 0, pausedMs),
+      tokens: this.#state?.tokens ?? tokens(),
       maySave: false,
     }
     this.#state = state
@@ -76,7 +75,7 @@ export class Doubt {
       const isConclusive = greeted === roster() && !answers.includes(null) && 2 * heard.length >= answers.length
       const lacksWitness = state.tokens.length > 0 && !heard.some((token) => state.tokens.includes(token))
       if (isConclusive && lacksWitness && state.pausedMs > this.#kind.points.suspicionMs)
-        this.#holder.dropAll('this member was paused, and no peer from before is left to say whether it was replaced')
+        this.#holder.dropAll('this process hung, and its peers, which may have saved newer data meanwhile, are gone')
       if (isConclusive && knewOwners && this.#knowsOwners()) {
         this.#state = undefined
         return

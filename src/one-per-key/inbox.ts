@@ -1,7 +1,7 @@
 // Receives the messages of outbox.ts, and calls their handlers in the order in which they were sent.
 import { messageOf } from '../base/errors.ts'
 import { unpack } from '../membership/payloads.ts'
-import type { Kind } from './kind.ts'
+import { type Kind, quote } from './kind.ts'
 import { type Lease, type Objects, statusOf } from './objects.ts'
 import type { Redirect } from './router.ts'
 
@@ -35,8 +35,8 @@ export class Inbox<Item> {
   readonly #kind: Kind
   readonly #objects: Objects<Item>
   readonly #handlers: ReadonlyMap<string, MessageHandlers<Item>[string]>
-  /** By sender and round: resolves when the last message has reached its handler, or to the reason it was refused. */
-  readonly #rounds = new Map<string, Promise<Redirect | undefined>>()
+  /** By sender and round: what becomes of the last message that hasn't reached its handler. */
+  readonly #rounds = new Map<string, Promise<Lease<Item> | Reply>>()
 
   constructor(kind: Kind, objects: Objects<Item>, handlers: MessageHandlers<Item>) {
     this.#kind = kind
@@ -48,35 +48,32 @@ export class Inbox<Item> {
   async #receive([round, waitMs, packed]: Envelope, from: string): Promise<Reply> {
     const message = unpack(packed) as Message
     if (typeof message?.key !== 'string') throw new Error('the message has no key')
-    const id = `${round} ${from}`
-    const admit = async (): Promise<Lease<Item> | Reply> =>
-      (await this.#rounds.get(id)) ?? this.#admit(message, waitMs).catch((error) => failure(error, false))
-    const admitted = admit()
-    const refusal = admitted.then((result) => (typeof result === 'string' ? result : undefined))
-    if (this.#rounds.size >= MAX_ROUNDS) this.#rounds.delete(this.#rounds.keys().next().value as string)
-    this.#rounds.set(id, refusal)
-    const lease = await admitted
-    if (typeof lease === 'string') return lease
-    if (this.#rounds.get(id) === refusal) this.#rounds.delete(id)
-    return 'item' in lease && 'name' in message ? this.#handle(lease, message.name, message.payload) : (lease as Reply)
-  }
-
-  /** Resolves to a lease if there's a handler to call, and otherwise to the reply. */
-  async #admit(message: Message, waitMs: number): Promise<Lease<Item> | Reply> {
     if ('evict' in message) {
       const result = await this.#objects.evict(message.key, message.evict.save)
       return result === true ? {} : result
     }
-    if (this.#handlers.has(message.name)) return this.#objects.acquire(message.key, waitMs)
-    const name = JSON.stringify(message.name)
-    throw new Error(
-      `${this.#kind.title} has no handler for ${name}. Check the name, and that all instances are up to date`,
+    const handler = this.#handlers.get(message.name)
+    if (handler === undefined) {
+      const problem = `${this.#kind.title} has no handler for ${quote(message.name)}`
+      return { error: `${problem}. Check the name, and that all instances are up to date` }
+    }
+    // A message waits for the one before it. If that one didn't reach its handler, this one gets the same reply.
+    const id = `${round} ${from}`
+    const admitted = Promise.resolve(this.#rounds.get(id)).then((before) =>
+      before === undefined || isLease(before)
+        ? this.#objects.acquire(message.key, waitMs).catch((error) => failure(error, false))
+        : before,
     )
+    if (this.#rounds.size >= MAX_ROUNDS) this.#rounds.delete(this.#rounds.keys().next().value as string)
+    this.#rounds.set(id, admitted)
+    const result = await admitted
+    if (typeof result !== 'string' && this.#rounds.get(id) === admitted) this.#rounds.delete(id)
+    return isLease(result) ? this.#handle(result, () => handler(result.item, message.payload as never)) : result
   }
 
-  async #handle(lease: Lease<Item>, name: string, payload: unknown): Promise<Reply> {
+  async #handle(lease: Lease<Item>, handler: () => unknown): Promise<Reply> {
     try {
-      const response = await this.#handlers.get(name)?.(lease.item, payload as never)
+      const response = await handler()
       await lease.confirm()
       return { response }
     } catch (error) {
@@ -87,6 +84,10 @@ export class Inbox<Item> {
       lease.release()
     }
   }
+}
+
+function isLease<Item>(result: Lease<Item> | Reply): result is Lease<Item> {
+  return typeof result === 'object' && 'item' in result
 }
 
 function failure(error: unknown, isHandled: boolean): Reply {

@@ -40,13 +40,15 @@ export class Kind {
     this.points.warn(code, `${this.title}: ${problem}`)
   }
 
-  /** Calls `changed` with the other members that may have objects, now and whenever the members change. A suspect keeps
-   *  its objects until it's declared dead. */
+  /** Whether another member may have objects of this kind. A suspect keeps them until it's declared dead. */
+  isPeer(member: Member | undefined): boolean {
+    if (member === undefined || member.isSelf || member.state === 'dead' || member.state === 'left') return false
+    return OBJECTS_TAG_PREFIX + this.name in member.tags
+  }
+
+  /** Calls `changed` with the peers, now and whenever the members change. */
   watchPeers(changed: (peers: readonly Member[]) => void): void {
-    const update = (): void => {
-      const holders = this.cluster.members({ state: 'all', tags: this.tags })
-      changed(holders.filter(({ isSelf, state }) => !isSelf && state !== 'dead' && state !== 'left'))
-    }
+    const update = (): void => changed(this.cluster.members({ state: 'all' }).filter((member) => this.isPeer(member)))
     this.cluster.on('members-changed', update)
     if (this.cluster.status === 'running') update()
   }
@@ -73,4 +75,9 @@ export class Kind {
     }
     return isOpen()
   }
+}
+
+/** Quotes a key for a log line. */
+export function quote(key: string): string {
+  return JSON.stringify(key.slice(0, 100))
 }

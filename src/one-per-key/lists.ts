@@ -94,7 +94,9 @@ export class Lists {
     for (let attempt = 0; read === this.#reads; attempt++) {
       if ((await this.#readOnce(read)) || !(await this.#kind.backOff(attempt))) return
       if (this.theirs === undefined && this.#kind.now() > warnAt)
-        this.#kind.warn(`can't open objects until ${this.#peer} says which ones it has. Check that they can connect`)
+        this.#kind.warn(
+          `can't open objects until ${this.#peer} says which ones it has. Both instances must reach each other and see the same members`,
+        )
     }
   }
 

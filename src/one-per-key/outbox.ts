@@ -7,7 +7,7 @@ import { RemoteError, TimeoutError, TransportError } from '../base/errors.ts'
 import { packMessage } from '../membership/messages/message-frames.ts'
 import { maybeHandled } from '../membership/messages/outgoing-connections.ts'
 import { channelOf, type Envelope, type Message, type Reply } from './inbox.ts'
-import type { Kind } from './kind.ts'
+import { type Kind, quote } from './kind.ts'
 import { WAIT_MS } from './objects.ts'
 import type { Redirect, Router } from './router.ts'
 
@@ -21,7 +21,10 @@ interface Round {
   readonly id: number
   readonly to: string
   hasDelivered: boolean
-  refusal?: Redirect
+  /** True if `to` was declared dead with messages in flight. */
+  isDead?: boolean
+  /** The first message that was refused, and where to try next. */
+  refusal?: { readonly id: number; readonly redirect: Redirect }
 }
 
 /** A message's place in its queue. */
@@ -69,24 +72,24 @@ export class Outbox {
       fail() {},
     }
     for (;;) {
-      const [queue, round] = await this.#turn(key, ticket, endsAt)
+      const [queue, round] = await this.#turn(message, ticket, endsAt)
       const leftMs = Math.max(1, Math.round(endsAt - clock.now()))
       const envelope: Envelope = [round.id, Math.min(WAIT_MS, leftMs / 2), packed]
       let reply: Reply | undefined
       try {
         if (ticket.id < queue.delivered)
-          throw new TransportError(`${this.#about(key)}: a later message overtook this one`)
+          throw new TransportError(`${this.#about(key)}: the message wasn't handled, because a later one overtook it`)
         reply = await this.#kind.cluster
           .send(round.to, channelOf(this.#kind.name), envelope, { timeoutMs: leftMs })
           .catch(retryIfUnsent)
         // `#round` has stopped waiting for this message, so later ones may have overtaken it.
-        if (!queue.tickets.has(ticket)) {
-          const error = new TransportError(`${this.#about(key)}: ${round.to} was declared dead before it responded`)
+        if (!queue.tickets.has(ticket) && (typeof reply === 'string' || round.isDead)) {
+          const error = new TransportError(`${this.#about(key)}: ${round.to} responded too late`)
           throw typeof reply === 'string' ? error : maybeHandled(error)
         }
       } finally {
         ticket.round = undefined
-        if (typeof reply === 'string') round.refusal ??= reply
+        if (typeof reply === 'string') round.refusal ??= { id: ticket.id, redirect: reply }
         else this.#remove(queue, ticket)
       }
       if (typeof reply !== 'object') continue
@@ -103,9 +106,12 @@ export class Outbox {
   }
 
   /** Queues a ticket unless it's queued already, and resolves when it may be sent. */
-  #turn(key: string, ticket: Ticket, endsAt: number): Promise<[Queue, Round]> {
+  #turn(message: Message, ticket: Ticket, endsAt: number): Promise<[Queue, Round]> {
     const { clock, after } = this.#kind.points
-    const known = this.#queues.get(key)
+    const { key } = message
+    // An eviction has its own queue, because it may be what the waiting messages need.
+    const id = `${'evict' in message} ${key}`
+    const known = this.#queues.get(id)
     const queue = known ?? { tickets: new Set<Ticket>(), bytes: 0, delivered: 0, wake() {} }
     return new Promise((resolve, reject) => {
       if (!queue.tickets.has(ticket)) {
@@ -130,7 +136,7 @@ export class Outbox {
         reject(error)
       }
       if (clock.now() >= endsAt) late()
-      if (known === undefined) void this.#run(key, queue)
+      if (known === undefined) void this.#run(key, id, queue)
       else queue.wake()
     })
   }
@@ -140,15 +146,15 @@ export class Outbox {
     queue.wake()
   }
 
-  async #run(key: string, queue: Queue): Promise<void> {
+  async #run(key: string, id: string, queue: Queue): Promise<void> {
     const isEmpty = (): boolean => queue.tickets.size === 0
-    this.#queues.set(key, queue)
+    this.#queues.set(id, queue)
     try {
       while (!isEmpty()) await this.#router.reach(key, (to) => this.#round(queue, to), isEmpty)
     } catch (error) {
       for (const ticket of queue.tickets) ticket.fail(error)
     }
-    this.#queues.delete(key)
+    this.#queues.delete(id)
   }
 
   async #round(queue: Queue, to: string): Promise<true | Redirect> {
@@ -163,10 +169,13 @@ export class Outbox {
         if (isOpen && ticket.round === undefined) ticket.start(round)
         if (ticket.round === round) inFlight.push(ticket)
       }
-      // Messages to a dead member only end with their timeout, which is too long for the others to wait.
-      const isDead = !isOpen && this.#kind.cluster.member(to)?.state === 'dead'
-      if (isDead) for (const ticket of inFlight) this.#remove(queue, ticket)
-      if (isDead || inFlight.length === 0) return round.hasDelivered || (round.refusal ?? '')
+      // The next round waits neither for a dead member, nor for handlers that were running before the refusal.
+      round.isDead = !isOpen && this.#kind.cluster.member(to)?.state === 'dead'
+      const awaited = inFlight.filter(({ id }) => !round.isDead && id > (round.refusal?.id ?? 0))
+      if (awaited.length === 0) {
+        for (const ticket of inFlight) this.#remove(queue, ticket)
+        return round.hasDelivered || (round.refusal?.redirect ?? '')
+      }
       await new Promise<unknown>((resolve) => {
         queue.wake = () => resolve(undefined)
         if (inFlight.length < queue.tickets.size) void this.#kind.backOff(2).then(resolve)
@@ -175,7 +184,7 @@ export class Outbox {
   }
 
   #about(key: string): string {
-    return `${this.#kind.title}, key ${JSON.stringify(key.slice(0, 100))}`
+    return `${this.#kind.title}, key ${quote(key)}`
   }
 }
 

@@ -32,7 +32,7 @@ export class Router {
     })
   }
 
-  /** Calls `attempt` with one member after another, until it resolves to true or `isOver` does.
+  /** Calls `attempt` with one member after another, until it resolves to true. Gives up once `isOver` is true.
    *  @throws ClosedError if this member closes, or if it's leaving and no other one can open the key */
   async reach(key: string, attempt: (to: string) => Promise<true | Redirect>, isOver: () => boolean): Promise<void> {
     let to = this.#hints.get(key) ?? this.locate(key)

@@ -103,6 +103,7 @@ describe('with `expectedMembers`', () => {
     await lab.cluster.run(70_000)
     await lab.finish(lab.leave('a'))
     assert.deepEqual(endsOn(lab, 'a'), new Set(['abort', 'close']))
+    assert.match(`${lab.warnings}`, /unsaved: this instance is cut off or has no quorum/)
     await lab.cluster.close()
   })
 
@@ -166,4 +167,35 @@ it('after a split brain, the older copy of each key is dropped, and all other ob
   assert.deepEqual(await lab.read('a', keys(10, 'untouched')), Array(10).fill(['item']))
   assert.equal(lab.rows.size, 0)
   await lab.cluster.close()
+})
+
+describe('healthy members keep their objects', () => {
+  for (const [cutMs, seed, options] of [
+    [5000, 5, QUORUM],
+    [8000, 1, {}],
+  ] as const)
+    it(`if a peer that was cut off for ${cutMs} ms has declared them dead`, async () => {
+      const lab = await Lab.start(['a', 'b', 'c'], options, seed)
+      await lab.keysOn('a')
+      for (const other of ['a', 'c']) lab.cluster.cut('b', other)
+      await lab.cluster.run(cutMs)
+      await heal(lab)
+      await lab.cluster.run(10_000)
+      assert.ok(lab.cluster.events.some(({ type, about }) => type === 'member-dead' && about !== 'b'))
+      assert.deepEqual([endsOn(lab, 'a'), endsOn(lab, 'c')], [new Set(), new Set()])
+      await lab.cluster.close()
+    })
+
+  it('if a peer has restarted unnoticed, and has served alone for a moment', async () => {
+    const lab = await Lab.start(['a', 'b', 'c'])
+    await lab.keysOn('a')
+    lab.cluster.partition([['a', 'b'], ['c']])
+    lab.cluster.crash('c')
+    await lab.cluster.restart('c', { joins: false })
+    assert.deepEqual(await lab.add('c', ['alone']), ['c'])
+    await heal(lab)
+    assert.deepEqual(await lab.read('a', ['alone']), [['item']])
+    assert.deepEqual([endsOn(lab, 'a'), endsOn(lab, 'b')], [new Set(), new Set()])
+    await lab.cluster.close()
+  })
 })

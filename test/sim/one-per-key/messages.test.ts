@@ -31,6 +31,22 @@ describe('`send`', () => {
     await lab.cluster.close()
   })
 
+  it('does not wait for them either after a message was refused', async () => {
+    const lab = await Lab.start(['a', 'b', 'c', 'gate'])
+    const [key] = await lab.keysOn('a')
+    const slow = lab.from('gate').send(key, 'work', 30_000, { timeoutMs: 60_000 })
+    await lab.cluster.run(10)
+    // After its pause, `a` refuses messages while it waits for `c`.
+    lab.cluster.pause('a')
+    lab.cluster.cut('a', 'c')
+    await lab.cluster.run(2500)
+    lab.cluster.resume('a')
+    await lab.cluster.run(100)
+    assert.deepEqual(await lab.read('gate', [key]), [['item']])
+    await lab.finish(slow)
+    await lab.cluster.close()
+  })
+
   it('does not let 1,500 waiting messages for one key delay other keys', async () => {
     const lab = await Lab.start(['a', 'gate'])
     const slow = Array.from({ length: 1500 }, () => lab.from('gate').send('hot', 'work', 500))

@@ -43,7 +43,9 @@ describe('`open`', () => {
     lab.open = () => lab.cluster.sleep(100).then(() => fail('no such list', 404))
     const failure = { code: 'ERR_REMOTE', status: 404, maybeHandled: false, message: /no such list/ }
     await lab.finish(
-      Promise.all(['a', 'gate'].map((from) => assert.rejects(lab.from(from).send('k', 'read'), failure))),
+      Promise.all(
+        ['a', 'gate', 'gate', 'gate'].map((from) => assert.rejects(lab.from(from).send('k', 'read'), failure)),
+      ),
     )
     lab.open = () => {}
     await lab.add('gate', ['k'])
@@ -89,8 +91,9 @@ describe('a `save` that fails', () => {
     await lab.add('a', ['k'])
     await lab.finish(lab.from('gate').evict('k'))
     await lab.cluster.run(10_000)
+    const waiting = lab.from('gate').send('k', 'read', undefined, { timeoutMs: 60_000 })
     await lab.finish(lab.from('gate').evict('k', { save: false }))
-    assert.deepEqual(await lab.read('gate', ['k']), [[]])
+    assert.deepEqual(await lab.finish(waiting), [])
     await lab.cluster.close()
   })
 
@@ -258,7 +261,7 @@ describe('`leave`', () => {
     assert.deepEqual(
       lab.warnings.filter((line) => line.includes('objects-dropped')),
       [
-        'a objects-dropped: onePerKey "list": dropped "fails0" and 299 more without waiting for save(): leave() ran out of time after 5000 ms. Raise its timeoutMs',
+        'a objects-dropped: onePerKey "list": dropped "fails0" and 299 more unsaved: leave() ran out of time after 5000 ms. Raise its timeoutMs',
       ],
     )
     await lab.cluster.close()
@@ -272,7 +275,7 @@ it('`close` drops all objects without `save`, fails their handlers, and warns', 
   await lab.finish(Promise.all([lab.cluster.member('a').close(), slow]))
   await lab.cluster.run(2000)
   assert.deepEqual([lab.stepsOf('k'), lab.from('a').size], [['open a', 'abort a', 'close a'], 0])
-  assert.match(`${lab.warnings}`, /objects-dropped: .* dropped "k" without waiting for save\(\): this instance closed/)
+  assert.match(`${lab.warnings}`, /objects-dropped: .* dropped "k" unsaved: this instance has closed/)
   await lab.cluster.close()
 })
 
