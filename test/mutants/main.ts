@@ -30,7 +30,7 @@ interface Mutant {
 const [seed = 1, count = 30, ...only] = process.argv.slice(2).map(Number)
 const all = filesIn(SOURCE, '.ts').flatMap(mutantsOf)
 const place = temporaryFolder('mutants')
-for (const name of ['src', 'test', 'package.json', 'tsconfig.json'])
+for (const name of ['src', 'test', 'examples/demo', 'package.json', 'tsconfig.json'])
   cpSync(join(ROOT, name), join(place.path, name), { recursive: true })
 symlinkSync(join(ROOT, 'node_modules'), join(place.path, 'node_modules'))
 try {
