@@ -10,7 +10,8 @@
    can claim the key at any time, because the router only guesses.
 
    It assumes that:
-   - no running member is declared dead, so it leaves out rule 4, doubt.ts and the comparison of ages;
+   - no running member is declared dead, so it leaves out rule 4, doubt.ts and the comparison of ages. A member
+     forgets a dead one at any later time, which covers asking a second member first;
    - a cluster starts with one member, so it leaves out the wait of `FIRST_MS`;
    - a member exits only if the other two know each other, because otherwise they're in a partition;
    - one member's requests to another arrive in order. They share a connection, and a new connection closes the old one

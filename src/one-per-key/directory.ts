@@ -104,7 +104,8 @@ export class Directory {
     return undefined
   }
 
-  /** Calls `open` if no member has a key and no other one can open it. `open` must take the key before it returns.
+  /** Calls `open` if no member has a key. If this member is ready, no other one can open the key either, provided that
+   *  `open` takes it before it returns.
    *  @returns the peer that has the key or won't release it, if there is one */
   async claim(key: string, open: () => void): Promise<string | undefined> {
     const listed = this.listedOn(key)

@@ -27,7 +27,7 @@ interface FirstRequest {
   readonly type: 'list'
   readonly roster: readonly string[]
   /** True if the reader has no objects. The request then counts as its own list, so a new member that accepts no
-   *  connections blocks only its own share of the keys. */
+   *  connections blocks only its own share of the keys. This relies on requests arriving in order. */
   readonly isEmpty: boolean
 }
 
@@ -114,7 +114,7 @@ export class Lists {
   async nextPage({ outdated }: NextRequest): Promise<Page | null> {
     const own = this.#own
     if (own === undefined) return null
-    for (const key of outdated) if (own.sent.has(key)) this.#holder.drop(key, `${this.#peer} has a newer copy`)
+    for (const key of outdated) this.#holder.drop(key, `${this.#peer} has a newer copy`)
     if (own.rest === undefined && own.closed.length === 0)
       await new Promise<void>((resolve) => {
         const cancel = this.#kind.points.after(POLL_MS, resolve)

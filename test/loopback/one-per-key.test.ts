@@ -105,7 +105,7 @@ function roomsOf(cluster: Membership, at: string) {
       if (request.url?.endsWith('/forbidden')) throw forbidden
       if (request.url?.endsWith('/never')) return seen.push('upgrade')
       sockets.handleUpgrade(request, socket, head, (client) => {
-        signal.addEventListener('abort', () => client.close(1012))
+        if (!request.url?.endsWith('/deaf')) signal.addEventListener('abort', () => client.close(1012))
         client.send(`${at} ${user} ${'secret' in request}`)
         client.on('message', (text) => client.send(texts.push(`${text}`)))
       })
@@ -228,6 +228,10 @@ it('all instances reach the same room, with the request and the data', LIMIT, as
   }
   for (const instance of [one, two]) assert.equal(await connect(instance, `/${key}`), 'one ada false')
   assert.deepEqual([one.rooms.size, two.rooms.size], [1, 0])
+  assert.deepEqual(
+    [one, two].map(({ cluster }) => cluster.stats().objects.room?.forwarded),
+    [0, 3],
+  )
 })
 
 it('a room moves with its texts when its instance leaves; its WebSockets get the close frame', LIMIT, async () => {
@@ -242,6 +246,19 @@ it('a room moves with its texts when its instance leaves; its WebSockets get the
   const response = await fetch(`${three.url}/${key}`, { method: 'POST', body: 'second' })
   assert.deepEqual(((await response.json()) as { texts: string[] }).texts, ['first', 'second'])
 })
+
+it(
+  'when a room is dropped, its WebSockets are disconnected without anything being written to them',
+  LIMIT,
+  async () => {
+    const [key, one] = await start('one')
+    const client = new WebSocket(`ws://127.0.0.1:${one.port}/${key}/deaf`)
+    await once(client, 'message')
+    const closed = once(client, 'close')
+    await one.cluster.close()
+    assert.equal((await closed)[0], 1006)
+  },
+)
 
 it('a message has types and reaches the room, and a crashed instance is replaced', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')

@@ -2,9 +2,9 @@
 // checked here. trial.ts decides what happens.
 
 export const OBJECT_INVARIANTS = {
-  'one-copy': 'a key is open twice only if one of the two members was declared dead, or failed to join',
+  'one-copy': 'a key is open twice only if one of the two members was declared dead, or was kept from joining',
   'no-lost-write': 'a confirmed write is lost only in a crash or after a false positive, and never with versions',
-  'no-stale-save': 'no save begins over newer data, except in a partition without expectedMembers',
+  'no-stale-save': 'no save begins over newer data, except in a partition before the member has lost its quorum',
   'saved-before-close': "a member that wasn't declared dead saves each object before it closes it",
   'at-most-once': 'no message is handled twice',
   'in-order': 'the messages from one sender to one key that succeed are handled in the order they were sent',
@@ -25,7 +25,8 @@ export interface Violation {
 export interface Owner {
   readonly name: string
   hasCrashed: boolean
-  /** True from when a peer declares it dead while it's running, or its join fails, until the members agree again. */
+  /** True from when a peer declares it dead while it's running, its join fails, or a partition hides it from a peer, until
+   *  the members agree again. */
   isExcluded: boolean
 }
 
@@ -40,6 +41,8 @@ export interface Copy {
   readonly ids: number[]
   /** Whether its owner was excluded at any time while it was open. */
   isExcluded: boolean
+  /** Whether its owner has lacked a quorum at any time while it was open. */
+  lackedQuorum?: true
   isSaved: boolean
   isClosed: boolean
 }
@@ -63,7 +66,7 @@ interface Row {
 export interface LedgerSetup {
   /** True if each change is written immediately, with a version number. Otherwise only `save` writes. */
   readonly usesVersions: boolean
-  readonly allowsStaleSaves: boolean
+  readonly hasPartitions: boolean
   log(subject: string, text: string): void
 }
 
@@ -103,6 +106,10 @@ export class Ledger {
   exclude(owner: Owner): void {
     owner.isExcluded = true
     for (const copy of this.#copies()) if (copy.owner === owner && isOpen(copy)) copy.isExcluded = true
+  }
+
+  lackQuorum(owner: Owner): void {
+    for (const copy of this.#copies()) if (copy.owner === owner && isOpen(copy)) copy.lackedQuorum = true
   }
 
   open(key: string, owner: Owner, signal: AbortSignal): Copy {
@@ -146,7 +153,9 @@ export class Ledger {
     const row = this.#row(copy.key)
     const ids = [...copy.ids]
     this.#setup.log(copy.owner.name, `saves ${copy.key}, version ${copy.version}`)
-    if (row.writer && row.writer.version > copy.version && !this.#setup.allowsStaleSaves)
+    // The larger side of a partition can take over before the smaller one has noticed that it's cut off.
+    const isUnaware = this.#setup.hasPartitions && !copy.lackedQuorum
+    if (row.writer && row.writer.version > copy.version && !isUnaware)
       this.fail('no-stale-save', `the save of ${nameOf(copy)} begins after ${nameOf(row.writer)} has written`)
     return () => {
       copy.isSaved = true

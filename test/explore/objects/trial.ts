@@ -2,6 +2,7 @@
 // readiness. Then the faults end, each key must answer, and all members leave. ledger.ts checks the invariants.
 import { messageOf } from '../../../src/base/errors.ts'
 import type { Random } from '../../../src/base/random.ts'
+import { EXTENSIONS } from '../../../src/membership/extensions.ts'
 import { Cluster, type ServiceSetup } from '../../../src/sim/cluster.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Ledger, type Violation } from './ledger.ts'
@@ -34,6 +35,8 @@ const FAULTS_MS = 30_000
 const QUIET_MS = 65_000
 /** How long the members must have agreed before a member no longer counts as excluded, or the cluster as healed. */
 const AGREED_MS = 10_000
+/** The page on `onePerKey` requires instances to learn of each other within this time. */
+const UNKNOWN_MS = 2000
 const LONG = { withinMs: 300_000 }
 
 export interface ObjectsOutcome {
@@ -55,6 +58,7 @@ export function objectsReplayCommand(seed: number): string {
 
 class ObjectsTrial {
   readonly #profile: Profile
+  readonly #hasQuorum: boolean
   readonly #cluster: Cluster<Service>
   readonly #random: Random
   readonly #ledger: Ledger
@@ -65,25 +69,27 @@ class ObjectsTrial {
   /** The joins, leaves and faults that haven't ended. */
   readonly #pending = new Set<Promise<unknown>>()
   readonly #counts: Record<string, number> = {}
+  /** When all running members last knew of a process. */
+  readonly #knownAt = new Map<Service, number>()
   #disagreedAt = 0
   #freshKeysUntil = 0
 
   constructor(seed: number, transcript: TranscriptDetail) {
     this.#profile = PROFILES[seed % PROFILES.length] as Profile
     const { usesVersions = false } = this.#profile
-    const hasQuorum = usesVersions && seed % (2 * PROFILES.length) >= PROFILES.length
+    this.#hasQuorum = usesVersions && seed % (2 * PROFILES.length) >= PROFILES.length
     this.#cluster = new Cluster({
       seed,
       transcript,
       keepsEvents: false,
-      options: hasQuorum ? { expectedMembers: MAX_MEMBERS } : {},
+      options: this.#hasQuorum ? { expectedMembers: MAX_MEMBERS } : {},
       service: (setup) => this.#createService(setup),
     })
     const { simulation } = this.#cluster
     this.#random = simulation.random('objects')
     this.#ledger = new Ledger({
       usesVersions,
-      allowsStaleSaves: usesVersions && !hasQuorum,
+      hasPartitions: usesVersions,
       log: (subject, text) => simulation.transcript.log(subject, text),
     })
   }
@@ -164,10 +170,22 @@ class ObjectsTrial {
       }
       eachStep?.()
       const running = this.#running()
+      if (this.#profile.faults.includes('partition')) for (const service of running) this.#watch(service, running)
       const agree = running.every(({ membership }) => running.every(({ name }) => isListed(membership.member(name))))
       if (!agree || running.some(({ isPaused }) => isPaused)) this.#disagreedAt = cluster.now
       if (this.#hasAgreed()) for (const service of running) service.isExcluded = false
     }
+  }
+
+  #watch(service: Service, running: readonly Service[]): void {
+    const { name, membership } = service
+    const { now } = this.#cluster
+    // A member that joins one side of a partition is never declared dead by the other, which hasn't heard of it.
+    const isKnown = running.every((other) => !other.hasJoined || other.membership.member(name) !== undefined)
+    if (isKnown || !this.#knownAt.has(service)) this.#knownAt.set(service, now)
+    if (now - (this.#knownAt.get(service) as number) > UNKNOWN_MS) this.#exclude(service)
+    if (this.#hasQuorum && !service.isPaused && !membership[EXTENSIONS].knowsOwners({}))
+      this.#ledger.lackQuorum(service)
   }
 
   #hasAgreed(): boolean {

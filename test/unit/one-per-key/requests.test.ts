@@ -131,3 +131,43 @@ describe('a POST whose client has disconnected', () => {
     await cluster.close()
   })
 })
+
+describe('a stream from an object on a member that hangs', () => {
+  for (const [pauseMs, isAborted] of [
+    [3000, false],
+    [4500, true],
+  ] as const)
+    it(`${isAborted ? 'is aborted' : 'stays open'} after ${pauseMs} ms, because the member ${isAborted ? 'may' : "can't"} have been replaced`, async () => {
+      let signal: AbortSignal | undefined
+      const { cluster, rooms } = await start((request) => {
+        signal = request.signal
+        return new Response(new ReadableStream())
+      })
+      await cluster.finish(rooms.fetch('a', new Request(URL)))
+      await cluster.start(1)
+      await cluster.run(1000)
+      cluster.pause('m-1')
+      await cluster.run(pauseMs)
+      cluster.resume('m-1')
+      await cluster.run(5000)
+      assert.deepEqual([signal?.aborted, rooms.size], [isAborted, 1])
+      await cluster.close()
+    })
+})
+
+it('a request that no handler can take gets a status that says why', async () => {
+  const { cluster, rooms } = await start(() => new Response())
+  const member = cluster.member('m-1')
+  const withoutFetch = onePerKey(member, 'game', { open: () => 1 })
+  const nowhere = onePerKey<unknown, string>(member, 'nowhere')
+  const statusOf = async (sent: Promise<Response>): Promise<number> => (await cluster.finish(sent)).status
+  assert.equal(await statusOf(rooms.fetch('a', new Request(URL, { signal: AbortSignal.abort() }))), 499)
+  assert.equal(await statusOf(rooms.fetch('a'.repeat(1000), new Request(URL))), 200)
+  assert.equal(await statusOf(rooms.fetch('a'.repeat(1001), new Request(URL))), 404)
+  assert.equal(await statusOf(withoutFetch.fetch('a', new Request(URL))), 501)
+  assert.equal(await statusOf(nowhere.fetch('a', new Request(URL), 'x'.repeat(1_048_575))), 413)
+  const sentAt = cluster.now
+  assert.equal(await statusOf(nowhere.fetch('a', new Request(URL), 'x'.repeat(1_048_574))), 503)
+  assert.equal(Math.floor((cluster.now - sentAt) / 1000), 15)
+  await cluster.close()
+})

@@ -1,7 +1,7 @@
 // Histories in which `npm run explore` or the model in docs/decisions/0006-directory.pml has found a bug in onePerKey.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { keys, Lab } from './one-per-key/lab.ts'
+import { keys, Lab } from './lab.ts'
 
 it("a request for an object that can't be saved doesn't block the event loop of a leaving member", async () => {
   const lab = await Lab.start(['a', 'b', 'c'], { expectedMembers: 3 })
@@ -34,7 +34,7 @@ it('a message that a frozen member refuses when it wakes up is not handled after
   await lab.cluster.until(() => lab.cluster.allSee('c', 'dead'))
   await lab.add('a', [key], 'late')
   lab.cluster.resume('c')
-  await assert.rejects(lab.finish(early), /c was declared dead before it responded/)
+  await assert.rejects(lab.finish(early), { message: /c responded too late/, maybeHandled: false })
   assert.deepEqual(await lab.read('a', [key]), [['late']])
 })
 
