@@ -6,7 +6,6 @@ import { once } from 'node:events'
 import { Agent, createServer, get, type IncomingMessage, type Server } from 'node:http'
 import { connect as connectHttp2, constants, createServer as createHttp2Server } from 'node:http2'
 import https from 'node:https'
-import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net'
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -684,8 +683,6 @@ it('forwarding works while a tracing agent rewrites the headers of `https.reques
   const traced = t.mock.method(https, 'request', (options: https.RequestOptions) =>
     request({ ...options, headers: { ...options.headers, traceparent: 'x' } }),
   )
-  syncBuiltinESMExports()
-  t.after(() => [traced.mock.restore(), syncBuiltinESMExports()])
   assert.match(await (await fetch(`${two.url}/${key}`, { headers: { 'x-note': 'kept' } })).text(), /"note":"kept"/)
   assert.equal(await connect(two, `/${key}`), 'one ada false')
   assert.ok(traced.mock.callCount() >= 2)

@@ -10,7 +10,7 @@
 // controls where a message ends, which rules out request smuggling on the connections that all clients share.
 import { constants, hkdfSync } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { Agent, createServer, request as newRequest, type RequestOptions, type Server } from 'node:https'
+import https, { Agent, createServer, type RequestOptions, type Server } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { getCiphers } from 'node:tls'
@@ -176,7 +176,8 @@ export class MemberRequests {
       maxHeaderSize: MAX_HEADER_BYTES,
     }
     return new Promise((resolve) => {
-      const outgoing = newRequest(options)
+      // OpenTelemetry replaces this function to continue the trace, and a named import would keep the original.
+      const outgoing = https.request(options)
       let isAccepted = false
       const settle = (result: boolean | string): void => {
         cancelTimer()
