@@ -259,6 +259,28 @@ it(
   },
 )
 
+it('a client that is still sending gets the close frame, and one that never closes is cut off', LIMIT, async (t) => {
+  const [key, one, two] = await start('one', 'two')
+  for (const { port } of [one, two]) {
+    const client = connectTcp({ port, host: '127.0.0.1', allowHalfOpen: true })
+    t.after(() => client.destroy())
+    const upgrade = ['connection: upgrade', 'upgrade: websocket', 'sec-websocket-version: 13']
+    client.write(
+      [`GET /${key} HTTP/1.1`, 'host: a', ...upgrade, `sec-websocket-key: ${'A'.repeat(22)}==`, '\r\n'].join('\r\n'),
+    )
+    await once(client, 'data')
+    const ended = once(client.resume(), 'end')
+    await one.rooms.evict(key)
+    await ended
+    // A closed socket would respond to the first frame with a reset, and browsers then report 1006 instead of 1012.
+    const pong = Buffer.from([0x8a, 0x80, 0, 0, 0, 0])
+    const write = () => new Promise((resolve) => client.write(pong, resolve))
+    client.on('error', () => {})
+    for (let frame = 0; frame < 3; frame++) assert.ifError(await write())
+    while (!(await write())) await wait(50)
+  }
+})
+
 it('a message has types and reaches the room, and a crashed instance is replaced', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')
   assert.equal((await two.rooms.send(key, 'add', 'text')) satisfies number, 1)

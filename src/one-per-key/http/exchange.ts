@@ -35,6 +35,8 @@ const NULL_BODY_STATUSES = new Set([204, 205, 304])
 const AMBIGUOUS_PATH = /\\|\/(\.|%2e){1,2}(\/|$)/i
 /** How long the caller of `fetch` can go without reading. After that, the response no longer keeps its object open. */
 const UNREAD_MS = 60_000
+/** How long a WebSocket's client has to close its side of the connection. */
+const LINGER_MS = 1000
 
 export abstract class Exchange implements Use {
   /** The request body, or what the client sends after an upgrade. */
@@ -217,9 +219,11 @@ export class Upgrade extends Exchange {
   readonly #request: IncomingMessage
   /** A keep-alive connection may have carried earlier responses. */
   readonly #writtenBefore: number
+  readonly #points: ExtensionPoints
 
-  constructor(request: IncomingMessage, socket: Duplex, first: Uint8Array) {
+  constructor(request: IncomingMessage, socket: Duplex, first: Uint8Array, points: ExtensionPoints) {
     super()
+    this.#points = points
     this.input = this.output = socket
     this.#request = request
     this.#writtenBefore = this.#bytesWritten()
@@ -239,8 +243,9 @@ export class Upgrade extends Exchange {
   /** Flushes pending writes first, such as a close frame.
    *  @param status for a client that's still waiting for its handshake */
   end(status = 503): void {
+    if (this.#bytesWritten() !== this.#writtenBefore) return void this.#linger()
     const head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`
-    if (this.output.writable && this.#bytesWritten() === this.#writtenBefore) this.output.write(head)
+    if (this.output.writable) this.output.write(head)
     this.#flushAndClose()
   }
 
@@ -251,6 +256,12 @@ export class Upgrade extends Exchange {
 
   #bytesWritten(): number {
     return (this.output as Partial<Socket>).bytesWritten ?? this.#request.socket.bytesWritten
+  }
+
+  /** Closing a socket while its client is still sending causes a reset, which can discard the close frame. */
+  #linger(): void {
+    this.input.unpipe().resume()
+    this.output.end(() => this.onClose(this.#points.after(LINGER_MS, () => this.output.destroy())))
   }
 
   #flushAndClose(): void {

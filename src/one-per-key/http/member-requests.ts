@@ -251,7 +251,7 @@ export class MemberRequests {
       const handle = await this.#find(request)
       if (typeof handle === 'string') return void socket.end(`HTTP/1.1 421 \r\n${HEADER}: ${encode(handle)}\r\n\r\n`)
       socket.write('HTTP/1.1 101 \r\nconnection: upgrade\r\nupgrade: rollcall\r\n\r\n')
-      handle(new Upgrade(request, socket, Buffer.alloc(0)))
+      handle(new Upgrade(request, socket, Buffer.alloc(0), this.#points))
     }
     return createServer({
       ...TLS,
