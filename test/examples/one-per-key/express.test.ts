@@ -18,7 +18,6 @@ const application = await install('express')
 
 test('Express: no request fails in a rolling restart, and a crash loses no confirmed line', LIMIT, async (t) => {
   const deployment = await Deployment.start(t, application, 'node server.js')
-  const { url } = deployment
   for (const port of deployment.ports) {
     const direct = `http://127.0.0.1:${port}`
     assert.equal((await fetch(`${direct}/notes/private`)).status, 401)
@@ -27,7 +26,13 @@ test('Express: no request fails in a rolling restart, and a crash loses no confi
   }
   await exercise(t, deployment, keysOf('plain', 12))
   assert.ok(!deployment.opens.some(({ key }) => key === 'private'))
-  assert.match(await (await fetch(`${url}/metrics`)).text(), /^rollcall_members\{.*state="alive".*\} 3$/m)
+  // Each note has just been read, so it's open on exactly one instance.
+  let open = 0
+  for (const port of deployment.ports) {
+    const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
+    open += Number(/^rollcall_objects_open\{kind="note"\} (\d+)$/m.exec(metrics)?.[1])
+  }
+  assert.equal(open, 12)
 })
 
 test('OpenTelemetry: headers and WebSockets arrive, and one trace reaches the handler', LIMIT, async (t) => {
