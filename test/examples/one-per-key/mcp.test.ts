@@ -48,7 +48,6 @@ test('MCP: a session lasts as long as its instance, and then its client gets 404
     try {
       const session = sessions.get(user) ?? { client: await connect(), count: 0 }
       sessions.set(user, session)
-      // After a crash, a call whose stream has broken may never get a result.
       const { content } = await session.client.callTool({ name: 'count' })
       assert.equal(content[0]?.text, `${++session.count}`)
       calls++
