@@ -28,7 +28,7 @@ const counters = onePerKey(cluster, 'counter', {
 globalThis.cluster = cluster
 globalThis.counters = counters
 
-// Needs NEXT_MANUAL_SIG_HANDLE=true, or Next.js exits before `save` has run.
+// Needs NEXT_MANUAL_SIG_HANDLE=true, or Next.js exits in the middle of `save`.
 for (const signal of ['SIGINT', 'SIGTERM']) {
   process.once(signal, () => cluster.leave())
 }
