@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { WebSocket } from 'ws'
-import { ROOT } from '../package/built.ts'
-import { startPostgres } from './postgres.ts'
-import { examplesPlace } from './support.ts'
+import { ROOT } from '../../package/built.ts'
+import { startPostgres } from '../postgres.ts'
+import { examplesPlace } from '../support.ts'
 
 const PORTS = [3001, 3002, 3003] as const
 const LIMIT = { timeout: 300_000 }
@@ -47,35 +47,25 @@ async function start(t: TestContext, heading: string, env = process.env) {
   return { restart, signal }
 }
 
-test('whiteboard: all clients see each line, also after a rolling restart', LIMIT, async (t) => {
-  const { restart } = await start(t, 'WebSockets')
-  /** Reads the board on an instance until it has this line. */
-  const read = async (port: number, last: string): Promise<string[]> => {
-    for (;;) {
-      const user = new WebSocket(`ws://127.0.0.1:${port}/boards/test`)
-      const lines: string[] = []
-      user.on('message', (line) => lines.push(`${line}`)).on('error', () => {})
-      const closed = once(user, 'close')
-      while (!lines.includes(last) && (await Promise.race([closed, wait(50)])) === undefined);
-      user.close()
-      if (lines.includes(last)) return lines
+test(
+  'WebSockets: clients on all instances share a room, and are disconnected by a rolling restart',
+  LIMIT,
+  async (t) => {
+    const { restart } = await start(t, 'WebSockets')
+    const meet = async (): Promise<WebSocket[]> => {
+      const clients = PORTS.map((port) => new WebSocket(`ws://127.0.0.1:${port}/rooms/test`))
+      await Promise.all(clients.map((client) => once(client, 'open')))
+      const received = Promise.all(clients.map(async (client) => `${await once(client, 'message')}`))
+      clients[0]!.send('hello')
+      assert.deepEqual(await received, Array(3).fill('hello,false'))
+      return clients
     }
-  }
-  const lines: string[] = []
-  for (const port of PORTS) {
-    const line = `line ${port}`
-    const user = new WebSocket(`ws://127.0.0.1:${port}/boards/test`)
-    await once(user, 'open')
-    user.send(line)
-    lines.push(line)
-    assert.deepEqual(await read(PORTS[0], line), lines)
-    user.close()
-  }
-  for (const port of PORTS) {
-    await restart(port)
-    for (const other of PORTS) assert.deepEqual(await read(other, lines.at(-1)!), lines)
-  }
-})
+    const closed = Promise.all((await meet()).map(async (client) => (await once(client, 'close'))[0]))
+    for (const port of PORTS) await restart(port)
+    assert.ok((await closed).includes(1012))
+    for (const client of await meet()) client.close()
+  },
+)
 
 test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a freeze', LIMIT, async (t) => {
   const { env, query } = await startPostgres(t)
