@@ -54,32 +54,44 @@ export class Inbox<Item> {
     }
     const handler = this.#handlers.get(message.name)
     if (handler === undefined) {
-      const problem = `${this.#kind.title} has no handler for ${quote(message.name)}`
-      return { error: `${problem}. Check the name, and that all instances are up to date` }
+      const problem = `no handler for ${quote(message.name)}. Check the name, and that all instances are up to date`
+      this.#kind.warn(problem, 'message-failed')
+      return { error: `${this.#kind.title} has ${problem}` }
     }
     // A message waits for the one before it. If that one didn't reach its handler, this one gets the same reply.
     const id = `${round} ${from}`
     const admitted = Promise.resolve(this.#rounds.get(id)).then((before) =>
-      before === undefined || isLease(before)
-        ? this.#objects.acquire(message.key, waitMs).catch((error) => failure(error, false))
-        : before,
+      before === undefined || isLease(before) ? this.#acquire(message.key, waitMs) : before,
     )
     if (this.#rounds.size >= MAX_ROUNDS) this.#rounds.delete(this.#rounds.keys().next().value as string)
     this.#rounds.set(id, admitted)
     const result = await admitted
     if (typeof result !== 'string' && this.#rounds.get(id) === admitted) this.#rounds.delete(id)
-    return isLease(result) ? this.#handle(result, () => handler(result.item, message.payload as never)) : result
+    return isLease(result)
+      ? this.#handle(result, message, () => handler(result.item, message.payload as never))
+      : result
   }
 
-  async #handle(lease: Lease<Item>, handler: () => unknown): Promise<Reply> {
+  #acquire(key: string, waitMs: number): Promise<Lease<Item> | Reply> {
+    return this.#objects.acquire(key, waitMs).catch((error) => {
+      if (statusOf(error) === undefined) this.#kind.warn(`open() failed for ${quote(key)}: ${messageOf(error)}`)
+      return failure(error, false)
+    })
+  }
+
+  async #handle(
+    lease: Lease<Item>,
+    { key, name }: { key: string; name: string },
+    handler: () => unknown,
+  ): Promise<Reply> {
     try {
       const response = await handler()
       await lease.confirm()
       return { response }
     } catch (error) {
       // An error with a status is an answer, such as "not found". Any other is a bug, which `onMessage` logs.
-      if (statusOf(error) === undefined) throw error
-      return failure(error, true)
+      if (statusOf(error) !== undefined) return failure(error, true)
+      throw new Error(`handler ${quote(name)} failed for ${quote(key)}: ${messageOf(error)}`, { cause: error })
     } finally {
       lease.release()
     }

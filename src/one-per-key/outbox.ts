@@ -84,7 +84,9 @@ export class Outbox {
           .catch(retryIfUnsent)
         // `#round` has stopped waiting for this message, so later ones may have overtaken it.
         if (!queue.tickets.has(ticket) && (typeof reply === 'string' || round.isDead)) {
-          const error = new TransportError(`${this.#about(key)}: ${round.to} responded too late`)
+          const error = new TransportError(
+            `${this.#about(key)}: later messages went ahead while ${round.to} didn't respond`,
+          )
           throw typeof reply === 'string' ? error : maybeHandled(error)
         }
       } finally {
@@ -123,7 +125,11 @@ export class Outbox {
         queue.bytes += ticket.bytes
       }
       const late = (): void =>
-        ticket.fail(new TimeoutError(`${this.#about(key)}: no instance took the message in time`))
+        ticket.fail(
+          new TimeoutError(
+            `${this.#about(key)}: the message timed out unhandled. Check that a ready instance holds this kind, and that open() and save() finish`,
+          ),
+        )
       const cancel = after(endsAt - clock.now(), late)
       ticket.start = (round) => {
         cancel()

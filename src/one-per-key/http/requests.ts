@@ -4,7 +4,7 @@ import { IncomingMessage, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, PassThrough, Readable } from 'node:stream'
 import { messageOf, TimeoutError } from '../../base/errors.ts'
-import type { Kind } from '../kind.ts'
+import { type Kind, quote } from '../kind.ts'
 import { type Lease, type Objects, statusOf } from '../objects.ts'
 import type { Redirect, Router } from '../router.ts'
 import { Call, type Exchange, type Head, isRetryable, webStreamOf, withStatus } from './exchange.ts'
@@ -55,7 +55,7 @@ export class Requests<Item, Data> {
     this.#inFlight.add(exchange)
     exchange.onClose(() => this.#inFlight.delete(exchange))
     try {
-      const json: string | undefined = JSON.stringify(await data)
+      const json: string | undefined = toJson(await data)
       if (Buffer.byteLength(json ?? '') > MAX_DATA_BYTES) throw withStatus(413, 'data is larger than 1 MiB')
       if (typeof (key ?? '') !== 'string')
         throw withStatus(500, `the key must be a string, but its type is ${typeof key}`)
@@ -69,7 +69,7 @@ export class Requests<Item, Data> {
       }
       await this.#router.reach(key, (to) => this.#attempt(to, envelope, exchange, endsAt - clock.now()), isOver)
     } catch (error) {
-      this.#fail(exchange, error, 503)
+      this.#fail(exchange, key, error, 503)
     }
   }
 
@@ -96,7 +96,7 @@ export class Requests<Item, Data> {
       const lease = (await this.#objects?.acquire(envelope.key)) ?? ''
       return typeof lease === 'string' ? lease : (exchange, sent) => void this.#handle(lease, envelope, exchange, sent)
     } catch (error) {
-      return (exchange) => this.#fail(exchange, error, 503)
+      return (exchange) => this.#fail(exchange, envelope.key, error, 503)
     }
   }
 
@@ -120,7 +120,7 @@ export class Requests<Item, Data> {
       if (exchange instanceof Call) await this.#fetch(lease, envelope, exchange, data)
       else await this.#upgrade(lease.item, envelope, exchange.output as Socket, data)
     } catch (error) {
-      if (!exchange.isClosed) this.#fail(exchange, error, 500)
+      if (!exchange.isClosed) this.#fail(exchange, envelope.key, error, 500)
     }
     isWorking = false
     cancelTimer()
@@ -159,14 +159,28 @@ export class Requests<Item, Data> {
     return upgrade(item, Object.assign(new IncomingMessage(socket), parts), socket, Buffer.alloc(0), data)
   }
 
-  #fail(exchange: Exchange, error: unknown, otherwise: number): void {
+  #fail(exchange: Exchange, key: unknown, error: unknown, otherwise: number): void {
     const status = statusOf(error) ?? otherwise
-    if (status >= 500) this.#warn(`a request failed with ${status}`, error)
+    if (status >= 500)
+      this.#warn(`a request${typeof key === 'string' ? ` for ${quote(key)}` : ''} failed with ${status}`, error)
     exchange.fail(status)
   }
 
   #warn(problem: string, error: unknown): void {
     this.#kind.warn(`${problem}: ${messageOf(error)}`)
+  }
+}
+
+/** @throws an error with the status 500 for what JSON can't hold, or would silently turn into `{}` */
+function toJson(data: unknown): string | undefined {
+  try {
+    return JSON.stringify(data, (name, value) => {
+      if (value instanceof Map || value instanceof Set || value instanceof Promise)
+        throw new Error(`${name === '' ? 'it' : quote(name)} is a ${value.constructor.name}`)
+      return value
+    })
+  } catch (error) {
+    throw withStatus(500, `data must be JSON: ${messageOf(error)}`)
   }
 }
 

@@ -103,6 +103,8 @@ describe('`send`', () => {
     const noHandler = { code: 'ERR_REMOTE', maybeHandled: false, message: /"list" has no handler for "toString"/ }
     await lab.finish(assert.rejects(gate.send('k', 'toString' as 'read'), noHandler))
     assert.deepEqual(lab.steps, [])
+    assert.match(`${lab.warnings.splice(0)}`, /message-failed: .*no handler for "toString"/)
+    await lab.cluster.run(11_000) // until the next warning isn't suppressed
     lab.work = (_copy, status) => Promise.reject(Object.assign(new Error('refused'), { status }))
     for (const status of [400, 599])
       await lab.finish(
@@ -113,7 +115,7 @@ describe('`send`', () => {
       const error = await lab.finish(gate.send('k', 'work', status).catch((failure) => failure))
       assert.deepEqual([Object(error).status, Object(error).maybeHandled], [undefined, true])
     }
-    assert.match(`${lab.warnings}`, /a message-failed: .*refused/)
+    assert.match(`${lab.warnings}`, /a message-failed: .*handler "work" failed for "k": refused/)
     await lab.cluster.close()
   })
 

@@ -47,9 +47,18 @@ describe('`open`', () => {
         ['a', 'gate', 'gate', 'gate'].map((from) => assert.rejects(lab.from(from).send('k', 'read'), failure)),
       ),
     )
+    assert.deepEqual(lab.warnings, [])
     lab.open = () => {}
     await lab.add('gate', ['k'])
     assert.deepEqual(lab.stepsOf('k'), ['open a', 'abort a', 'open a'])
+    await lab.cluster.close()
+  })
+
+  it('is logged if its error has no status', async () => {
+    const lab = await Lab.start(['a'])
+    lab.open = () => fail('no database')
+    await lab.finish(assert.rejects(lab.from('a').send('k', 'read')))
+    assert.match(`${lab.warnings}`, /open\(\) failed for "k": no database/)
     await lab.cluster.close()
   })
 
@@ -81,7 +90,7 @@ describe('a `save` that fails', () => {
     const pauses = calledAt.slice(1).map((at, index) => (at - calledAt[index]!) / 1000)
     for (const [index, least] of [1, 2, 4, 8, 16, 30, 30, 30].entries())
       assert.ok(pauses[index]! >= least && pauses[index]! < least + 1.5, `${pauses}`)
-    assert.match(`${lab.warnings}`, /save\(\) failed for "k", retrying: the database is down/)
+    assert.match(`${lab.warnings}`, /save-failed: .*save\(\) failed for "k", retrying: the database is down/)
     await lab.cluster.close()
   })
 
@@ -252,6 +261,15 @@ describe('`leave`', () => {
     await lab.cluster.close()
   })
 
+  it('says so if it runs out of time', async () => {
+    const lab = await Lab.start(['a'])
+    await lab.add('a', ['k'])
+    lab.save = never
+    await lab.finish(lab.leave('a'))
+    assert.match(`${lab.warnings}`, /dropped "k" unsaved: leave\(\) ran out of time after 5000 ms/)
+    await lab.cluster.close()
+  })
+
   it('saves the other objects while some saves fail or hang, and says how many it has dropped', async () => {
     const lab = await Lab.start(['a'])
     await lab.add('a', [...keys(150, 'fails'), ...keys(150, 'hangs'), ...keys(10)])
@@ -261,7 +279,7 @@ describe('`leave`', () => {
     assert.deepEqual(
       lab.warnings.filter((line) => line.includes('objects-dropped')),
       [
-        'a objects-dropped: onePerKey "list": dropped "fails0" and 299 more unsaved: leave() ran out of time after 5000 ms. Raise its timeoutMs',
+        'a objects-dropped: onePerKey "list": dropped "fails0" and 299 more unsaved: save() was still failing for 150 of them',
       ],
     )
     await lab.cluster.close()

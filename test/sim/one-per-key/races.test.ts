@@ -34,7 +34,10 @@ it('a message that a frozen member refuses when it wakes up is not handled after
   await lab.cluster.until(() => lab.cluster.allSee('c', 'dead'))
   await lab.add('a', [key], 'late')
   lab.cluster.resume('c')
-  await assert.rejects(lab.finish(early), { message: /c responded too late/, maybeHandled: false })
+  await assert.rejects(lab.finish(early), {
+    message: /later messages went ahead while c didn't respond/,
+    maybeHandled: false,
+  })
   assert.deepEqual(await lab.read('a', [key]), [['late']])
 })
 

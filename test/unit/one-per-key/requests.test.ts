@@ -159,13 +159,16 @@ it('a request that no handler can take gets a status that says why', async () =>
   const { cluster, rooms } = await start(() => new Response())
   const member = cluster.member('m-1')
   const withoutFetch = onePerKey(member, 'game', { open: () => 1 })
-  const nowhere = onePerKey<unknown, string>(member, 'nowhere')
+  const nowhere = onePerKey<unknown, unknown>(member, 'nowhere')
   const statusOf = async (sent: Promise<Response>): Promise<number> => (await cluster.finish(sent)).status
   assert.equal(await statusOf(rooms.fetch('a', new Request(URL, { signal: AbortSignal.abort() }))), 499)
   assert.equal(await statusOf(rooms.fetch('a'.repeat(1000), new Request(URL))), 200)
   assert.equal(await statusOf(rooms.fetch('a'.repeat(1001), new Request(URL))), 404)
   assert.equal(await statusOf(withoutFetch.fetch('a', new Request(URL))), 501)
   assert.equal(await statusOf(nowhere.fetch('a', new Request(URL), 'x'.repeat(1_048_575))), 413)
+  for (const user of [new Set(), new Map(), Promise.resolve(), 1n])
+    assert.equal(await statusOf(nowhere.fetch('a', new Request(URL), { user })), 500)
+  assert.throws(() => rooms.fetch('a', { headers: {} } as never), { option: 'request', message: /call forward/ })
   const sentAt = cluster.now
   assert.equal(await statusOf(nowhere.fetch('a', new Request(URL), 'x'.repeat(1_048_574))), 503)
   assert.equal(Math.floor((cluster.now - sentAt) / 1000), 15)
