@@ -51,9 +51,14 @@ export function builtPrograms(): Promise<Programs> {
 }
 
 export function builtPeers(): Promise<string> {
-  return buildOnce('peers', [PEERS], (folder) => {
+  return builtGoModule('peers', PEERS)
+}
+
+/** Returns the folder with the programs of a Go module. */
+export function builtGoModule(name: string, module: string): Promise<string> {
+  return buildOnce(name, [module], (folder) => {
     const env = { ...process.env, GOFLAGS: '-mod=readonly -buildvcs=false' }
-    return run('go', ['build', '-o', folder, './...'], { cwd: PEERS, env })
+    return run('go', ['build', '-o', folder, './...'], { cwd: module, env })
   })
 }
 
