@@ -13,7 +13,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import https, { Agent, createServer, type RequestOptions, type Server } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { getCiphers } from 'node:tls'
+import { createSecureContext, getCiphers } from 'node:tls'
 import { OptionsError } from '../../base/errors.ts'
 import { EXTENSIONS, type ExtensionPoints } from '../../membership/extensions.ts'
 import type { Membership } from '../../membership/membership.ts'
@@ -104,13 +104,7 @@ const instances = new WeakMap<Membership, MemberRequests>()
 
 export class MemberRequests {
   readonly #points: ExtensionPoints
-  readonly #agent = new MemberAgent({
-    ...TLS,
-    keepAlive: true,
-    pskCallback: () => this.#keys()[0] ?? null,
-    // Set here, because Node.js 24 doesn't reuse the connection of a request that has this option.
-    checkServerIdentity: () => undefined,
-  })
+  readonly #agent: Agent
   readonly #receivers = new Map<string, Receiver>()
   readonly #forwarded = new Set<Forwarded>()
   /** Requests from peers, each with the peer's name. */
@@ -139,6 +133,14 @@ export class MemberRequests {
       const problem = `onePerKey forwards HTTP requests with the TLS cipher ${TLS.ciphers}, which this runtime lacks. Use Node.js`
       throw new OptionsError('fetch', undefined, '', problem)
     }
+    this.#agent = new MemberAgent({
+      // Otherwise each connection, and so each WebSocket, would create its own.
+      secureContext: createSecureContext(TLS),
+      keepAlive: true,
+      pskCallback: () => this.#keys()[0] ?? null,
+      // Set here, because Node.js 24 doesn't reuse the connection of a request that has this option.
+      checkServerIdentity: () => undefined,
+    })
     const server = this.#createServer()
     this.#points.onTls((socket) => this.#accept(socket as Socket, server))
     // A suspect keeps its objects, so its connections stay open until it's declared dead.
