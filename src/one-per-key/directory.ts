@@ -75,7 +75,7 @@ export class Directory {
   readonly #peers = new Map<string, Peer>()
   /** The sorted names of this member and its peers. */
   #roster: readonly string[] = []
-  /** The roster when this member was last able to open keys. */
+  /** The roster when this member was last able to open keys. Absent again once it has been replaced. */
   #servedWith: readonly string[] | undefined
   /** When the wait of rule 3 ends. Starts once this member knows its cluster, and ends early with the first list. */
   #waitsUntil = Number.POSITIVE_INFINITY
@@ -231,6 +231,11 @@ export class Directory {
     // A peer that has restarted unnoticed is a new member too, which this one has served without.
     const isMutual = peer.servedWithout || (heard !== undefined && heard.run !== run)
     const isOutdated = servedWithout && (!isMutual || this.doubt.mayBeReplaced())
+    if (isOutdated) {
+      // The peer has served more recently, so it no longer matters whom this member once served without.
+      this.#servedWith = undefined
+      for (const each of this.#peers.values()) each.servedWithout = false
+    }
     if (isOutdated && this.#holder.entries.size > 0) {
       this.#holder.dropAll(`${peer.member.name} went on without this instance, so it may have newer data`)
       for (const each of this.#peers.values()) this.#read(each)
@@ -265,7 +270,8 @@ export class Directory {
 
   async #respond(request: Request & Greeting, from: string): Promise<(Greeting & { answer: unknown }) | null> {
     const peer = this.#peers.get(from)
-    if (peer === undefined) return null
+    // A peer whose death is still disputed gets no promise, because this member may be about to forget it.
+    if (peer === undefined || !this.#kind.isPeer(this.#kind.cluster.member(from))) return null
     // A request can wait for a connection while this member is declared dead and restarts, and is then out of date.
     if (request.yourToken !== peer.token) return { answer: null, ...this.#greeting(peer) }
     this.#greeted(peer, request)
@@ -276,7 +282,7 @@ export class Directory {
   #answer(peer: Peer, request: Request): unknown {
     switch (request.type) {
       case 'hello':
-        return peer.isDisputed ? null : peer.token
+        return peer.token
       case 'is-running':
         return isAliveOrSuspect(this.#kind.cluster.member(request.name))
       case 'release':

@@ -81,7 +81,8 @@ async function exercise(t: TestContext, deployment: Deployment, ids: string[]): 
     const startedAt = Date.now()
     const line = await until(`${id} accepts ${text}`, async () => {
       const response = await add(url, id, text).catch(() => undefined)
-      if (response?.ok) return (await response.json()) as Line
+      const line = response?.ok && (await response.json().catch(() => undefined)) // A crash can truncate the body.
+      if (line) return line as Line
       assert.ok(hasCrashed, `${id}: status ${response?.status}`)
       retries++
       return undefined

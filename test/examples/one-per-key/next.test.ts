@@ -17,12 +17,13 @@ test('Next.js: no request fails in a rolling restart, and each counter is saved'
   const values = new Map(ids.map((id) => [id, 0]))
   let hasCrashed = false
   const step = async (id: string): Promise<void> => {
-    const response = await until(`${id} responds`, async () => {
+    const { value, user } = await until(`${id} responds`, async () => {
+      // A crash can also cut a response off in the middle of its body.
       const response = await add(id, { authorization: 'Bearer secret' }).catch(() => undefined)
-      assert.ok(response?.ok || hasCrashed, `${id}: status ${response?.status}`)
-      return response?.ok ? response : undefined
+      const body = response?.ok ? await response.json().catch(() => undefined) : undefined
+      assert.ok(body !== undefined || hasCrashed, `${id}: status ${response?.status}`)
+      return body as { value: number; user: string } | undefined
     })
-    const { value, user } = (await response.json()) as { value: number; user: string }
     assert.equal(user, 'demo')
     // A crash loses what hasn't been saved.
     if (!hasCrashed) assert.equal(value, values.get(id)! + 1, id)
