@@ -18,9 +18,9 @@ export interface DoubtSetup {
 
 interface State {
   readonly since: number
-  /** The longest pause since then. */
-  readonly pausedMs: number
-  /** The tokens from before. A peer that still has the same one has known this member throughout. */
+  /** The longest pause since then. Back to 0 once a peer from before it has answered. */
+  pausedMs: number
+  /** The tokens from before that pause. A peer that still has the same one has known this member throughout. */
   readonly tokens: readonly unknown[]
   /** True if this member only lacks a quorum, and every peer that hasn't left is still answering. */
   maySave: boolean
@@ -62,7 +62,7 @@ export class Doubt {
     const state: State = {
       since: Math.min(this.#state?.since ?? Number.POSITIVE_INFINITY, this.#kind.now() - pausedMs),
       pausedMs: Math.max(this.#state?.pausedMs ?? 0, pausedMs),
-      tokens: this.#state?.tokens ?? tokens(),
+      tokens: this.#state?.pausedMs ? this.#state.tokens : tokens(),
       maySave: false,
     }
     this.#state = state
@@ -73,8 +73,8 @@ export class Doubt {
       const heard = answers.filter((answer) => typeof answer === 'number')
       // Waiting for every peer would let one broken link keep all objects here unavailable.
       const isConclusive = greeted === roster() && !answers.includes(null) && 2 * heard.length >= answers.length
-      const lacksWitness = state.tokens.length > 0 && !heard.some((token) => state.tokens.includes(token))
-      if (isConclusive && lacksWitness && state.pausedMs > this.#kind.points.suspicionMs)
+      if (state.tokens.length === 0 || heard.some((token) => state.tokens.includes(token))) state.pausedMs = 0
+      if (isConclusive && state.pausedMs > this.#kind.points.suspicionMs)
         this.#holder.dropAll('this process hung, and its peers, which may have saved newer data meanwhile, are gone')
       if (isConclusive && knewOwners && this.#knowsOwners()) {
         this.#state = undefined

@@ -136,6 +136,11 @@ class ObjectsTrial {
       const peer = this.#services.get(member.name)
       if (peer?.isRunning) this.#exclude(peer)
     })
+    // A member that wakes up can spread an old leave, which a restarted process can't refute while it's paused.
+    service.membership.on('member-left', ({ member }) => {
+      const peer = this.#services.get(member.name)
+      if (peer?.isPaused && peer.membership.status === 'running') this.#exclude(peer)
+    })
     if (!service.hasJoined) void this.#joinAnySeed(service)
     return service
   }

@@ -1,6 +1,7 @@
 // What happens to the objects of a member that may have been declared dead (rule 4 of src/one-per-key/directory.ts).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { onePerKey } from '../../../src/one-per-key/index.ts'
 import { keys, Lab, LONG } from './lab.ts'
 
 const QUORUM = { expectedMembers: 3 }
@@ -65,6 +66,20 @@ describe('a member that was paused but never declared dead keeps its objects', (
     'no other member has objects': [['a', 'gate'], 4700, () => {}],
     'it has lost the link to one peer': [['a', 'b', 'c'], 3000, (lab) => lab.cluster.cut('a', 'c')],
   }
+  it('if the only peer that has answered since then crashes before the others answer', async () => {
+    const lab = await Lab.start(['a', 'b', 'c', 'd'])
+    const own = await lab.keysOn('a')
+    lab.cluster.pause('a')
+    await lab.cluster.run(4500)
+    for (const name of ['c', 'd']) lab.cluster.pause(name)
+    lab.cluster.resume('a')
+    await lab.cluster.run(500)
+    for (const name of ['b', 'c', 'd']) lab.cluster.crash(name)
+    await lab.cluster.run(30_000)
+    assert.equal((await lab.read('a', own)).flat().length, own.length)
+    await lab.cluster.close()
+  })
+
   for (const [what, [members, pauseMs, act]] of Object.entries(meanwhile))
     it(`if ${what}`, async () => {
       const lab = await Lab.start(members)
@@ -126,6 +141,32 @@ describe('with `expectedMembers`', () => {
     await lab.finish(lab.cluster.member('a').join([lab.cluster.address('d')]))
     await lab.cluster.run(5000)
     assert.deepEqual([endsOn(lab, 'a'), endsOn(lab, 'd')], [new Set(['abort', 'close']), new Set()])
+    await lab.cluster.close()
+  })
+
+  it('it also hears it from a member that has opened nothing, and has lost its quorum since', async () => {
+    const lab = await Lab.start(['a', 'b', 'c'], QUORUM)
+    const key = keys(20).find((each) => lab.cluster.member('a').isOwner(`list:${each}`))!
+    await lab.add('a', [key], 'old')
+    lab.cluster.partition([['a'], ['b', 'c']])
+    await untilDead(lab, 'a')
+    const [taker = ''] = await lab.add('b', [key], 'new')
+    await lab.cluster.leave(taker)
+    await lab.cluster.run(5000)
+    await heal(lab)
+    assert.deepEqual(await lab.read('a', [key]), [['new']])
+    await lab.cluster.close()
+  })
+
+  it('an object without `save` can be evicted without a quorum', async () => {
+    const lab = await Lab.start(['a', 'b', 'c'], QUORUM)
+    const plain = onePerKey(lab.cluster.member('a'), 'plain', { open: () => 1, messages: { use() {} } })
+    await lab.finish(plain.send('k', 'use'))
+    for (const name of ['b', 'c']) lab.cluster.crash(name)
+    await lab.cluster.run(10_000)
+    await lab.finish(plain.evict('k'))
+    await lab.cluster.run(100)
+    assert.equal(plain.size, 0)
     await lab.cluster.close()
   })
 

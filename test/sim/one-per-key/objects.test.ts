@@ -261,6 +261,17 @@ describe('`leave`', () => {
     await lab.cluster.close()
   })
 
+  it('waits for an `open` that has begun, and only then asks `isIdle`', async () => {
+    const lab = await Lab.start(['a'])
+    lab.open = (copy) => copy.sleep(900)
+    lab.isIdle = ({ items }) => items.length > 0
+    const added = lab.from('a').send('k', 'add', 'item')
+    await lab.cluster.run(10)
+    await lab.finish(Promise.all([added, lab.leave('a')]))
+    assert.deepEqual([lab.rows.get('k'), lab.warnings], [['item'], []])
+    await lab.cluster.close()
+  })
+
   it('says so if it runs out of time', async () => {
     const lab = await Lab.start(['a'])
     await lab.add('a', ['k'])
