@@ -197,8 +197,9 @@ function dial(instance: Instance, secretKey: Uint8Array, named = secretKey, more
 }
 
 /** The head of a request from a peer. */
-function forwarded(method: string, key: string, ...headers: string[]): string {
-  const envelope = { name: 'room', key, from: 'peer', method, url: `http://a/${key}`, headers: [], body: 'none' }
+function forwarded(method: string, path: string, ...headers: string[]): string {
+  const [key] = path.split('/')
+  const envelope = { name: 'room', key, from: 'peer', method, url: `http://a/${path}`, headers: [], body: 'none' }
   const header = `rollcall: ${Buffer.from(JSON.stringify(envelope)).toString('base64')}`
   return [`${method} / HTTP/1.1`, 'Host: a', header, ...headers, '', ''].join('\r\n')
 }
@@ -279,6 +280,22 @@ it('a client that is still sending gets the close frame, and one that never clos
     for (let frame = 0; frame < 3; frame++) assert.ifError(await write())
     while (!(await write())) await wait(50)
   }
+})
+
+it("a member's death aborts the requests that it has forwarded, and no others", LIMIT, async () => {
+  const [key, one, two, peer] = await start('one', 'two', 'peer')
+  const client = new WebSocket(`ws://127.0.0.1:${two.port}/${key}`)
+  await once(client, 'message')
+  // This connection stays open after the death, as that of a process that hangs would.
+  const hung = dial(one, SECRET_KEY).on('error', () => {})
+  hung.write(forwarded('GET', `${key}/stream`))
+  await until(() => seen.includes(`GET /${key}/stream`))
+  await peer.cluster.close()
+  await once(hung.resume(), 'close')
+  await until(() => two.cluster.member('peer')?.state === 'dead')
+  client.send('still here')
+  assert.equal(`${(await Promise.race([once(client, 'message'), once(client, 'close')]))[0]}`, '1')
+  client.terminate()
 })
 
 it('a message has types and reaches the room, and a crashed instance is replaced', LIMIT, async () => {

@@ -23,9 +23,22 @@ describe('`send`', () => {
     await lab.cluster.close()
   })
 
+  it('refuses a message that was in flight behind a refused one, even if its object has opened meanwhile', async () => {
+    const lab = await Lab.start(['a', 'gate'])
+    lab.cluster.links({ latencyMs: 200 })
+    lab.open = (copy) => copy.sleep(1400)
+    // The first is refused after about a second, but the second is sent before the sender has heard that.
+    const first = lab.from('gate').send('k', 'add', 1)
+    await lab.cluster.run(1450)
+    await lab.finish(Promise.all([first, lab.from('gate').send('k', 'add', 2)]))
+    assert.deepEqual(await lab.read('gate', ['k']), [[1, 2]])
+    await lab.cluster.close()
+  })
+
   it('does not wait for the handlers of earlier messages', async () => {
     const lab = await Lab.start(['a', 'gate'])
     const slow = Array.from({ length: 100 }, () => lab.from('gate').send('k', 'work', 5000))
+    await lab.cluster.run(100)
     await lab.cluster.finish(lab.from('gate').send('k', 'read'), { withinMs: 100 })
     await lab.finish(Promise.all(slow))
     await lab.cluster.close()
@@ -53,6 +66,13 @@ describe('`send`', () => {
     await lab.cluster.run(100)
     await lab.cluster.finish(lab.from('gate').send('quiet', 'read'), { withinMs: 50 })
     await lab.finish(Promise.all(slow))
+    await lab.cluster.close()
+  })
+
+  it('sends the next queued message as soon as one is answered', async () => {
+    const lab = await Lab.start(['a', 'gate'])
+    await lab.read('gate', ['k'])
+    await lab.cluster.finish(Promise.all(keys(400).map(() => lab.from('gate').send('k', 'read'))), { withinMs: 40 })
     await lab.cluster.close()
   })
 
