@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cluster, SimMemberOptions } from '../../src/sim/cluster.ts'
-import { forEachSeed } from './support/seeds.ts'
+import { forEachSeed } from '../sim/support/seeds.ts'
 
 /** Longer than the push/pull interval, the pauses between two join rounds, and the timeouts of both. */
 const LONG_MS = 180_000
