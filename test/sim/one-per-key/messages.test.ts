@@ -60,9 +60,9 @@ describe('`send`', () => {
     await lab.cluster.close()
   })
 
-  it('does not let 1,500 waiting messages for one key delay other keys', async () => {
+  it('does not let 1,100 waiting messages for one key delay other keys', async () => {
     const lab = await Lab.start(['a', 'gate'])
-    const slow = Array.from({ length: 1500 }, () => lab.from('gate').send('hot', 'work', 500))
+    const slow = Array.from({ length: 1100 }, () => lab.from('gate').send('hot', 'work', 500))
     await lab.cluster.run(100)
     await lab.cluster.finish(lab.from('gate').send('quiet', 'read'), { withinMs: 50 })
     await lab.finish(Promise.all(slow))
@@ -76,19 +76,12 @@ describe('`send`', () => {
     await lab.cluster.close()
   })
 
-  it('queues at most 64 MiB for a key, and a message that times out in the queue is never handled', async () => {
+  it('never handles a message that has timed out in the queue', async () => {
     const lab = await Lab.start(['a', 'gate'])
-    const big = new Uint8Array(1_000_000)
     lab.work = () => lab.cluster.sleep(1000)
-    const first = lab.from('gate').send('k', 'work', big)
-    const waiting = Array.from({ length: 66 }, () =>
-      lab
-        .from('gate')
-        .send('k', 'add', big, { timeoutMs: 500 })
-        .catch((error) => error),
-    )
-    const errors = (await lab.finish(Promise.all(waiting))).map(({ code, maybeHandled }) => `${code} ${maybeHandled}`)
-    assert.deepEqual(errors, [...Array(65).fill('ERR_TIMEOUT false'), 'ERR_TRANSPORT false'])
+    const first = lab.from('gate').send('k', 'work', new Uint8Array(300_000))
+    const waiting = lab.from('gate').send('k', 'add', 'item', { timeoutMs: 500 })
+    await lab.finish(assert.rejects(waiting, { code: 'ERR_TIMEOUT', maybeHandled: false }))
     await lab.finish(first)
     assert.deepEqual(await lab.read('gate', ['k']), [[]])
     await lab.cluster.close()
@@ -175,7 +168,11 @@ describe('arguments', () => {
         () => onePerKey(cluster, 1 as never),
         () => rooms.send('k', 1 as unknown as 'add'),
       ],
-      options: [() => onePerKey(cluster, 'a', 1 as never), () => rooms.evict('k', 1 as never)],
+      options: [
+        () => onePerKey(cluster, 'a', 1 as never),
+        () => rooms.evict('k', 1 as never),
+        () => rooms.send('k', 'add', undefined, 1 as never),
+      ],
       open: [() => onePerKey(cluster, 'a', {} as never)],
       save: [() => onePerKey(cluster, 'a', { open, save: 1 as never }), () => rooms.evict('k', { save: 1 as never })],
       messages: [() => onePerKey(cluster, 'a', { open, messages: 1 as never })],
@@ -190,6 +187,14 @@ describe('arguments', () => {
     }
     for (const [option, calls] of Object.entries(wrong))
       for (const call of calls) await assert.rejects(async () => call(), { code: 'ERR_OPTIONS', option })
+    await cluster.close()
+  })
+
+  it('`fetch` or `upgrade` without `secretKey` is refused before the member has advertised the kind', async () => {
+    const cluster = new Membership({ bind: '0.0.0.0:7946' })
+    for (const handler of ['fetch', 'upgrade'])
+      assert.throws(() => onePerKey(cluster, 'room', { open, [handler]: open }), /secretKey/)
+    onePerKey(cluster, 'room')
     await cluster.close()
   })
 

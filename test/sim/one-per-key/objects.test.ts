@@ -162,6 +162,7 @@ describe('`evict`', () => {
     await lab.add('a', ['k'])
     for (const from of ['a', 'gate']) await lab.finish(lab.from(from).evict('k', { only: first, save: false }))
     assert.deepEqual(await lab.read('a', ['k']), [['item', 'item']])
+    assert.deepEqual(lab.stepsOf('k'), ['open a', 'abort a', 'save a', 'close a', 'open a'])
     await lab.cluster.close()
   })
 
