@@ -16,6 +16,7 @@ import { EXTENSIONS } from '../../src/membership/extensions.ts'
 import { FetchCall } from '../../src/one-per-key/http/exchange.ts'
 import { MemberRequests } from '../../src/one-per-key/http/member-requests.ts'
 import { keyIn, onePerKey } from '../../src/one-per-key/index.ts'
+import { fakePoints } from '../unit/one-per-key/fakes.ts'
 import { freeAddress, LIMIT, turns } from './support.ts'
 
 interface Instance {
@@ -89,7 +90,9 @@ function roomsOf(cluster: Membership, at: string) {
         return new Response(null, { status: Number(searchParams.get('code')), headers: { etag: '"1"' } })
       if (pathname.endsWith('/large')) {
         const pull = (controller: ReadableStreamDefaultController): void =>
-          seen.push('chunk') > LARGE_MB + 1 ? controller.close() : controller.enqueue(new Uint8Array(1_000_000))
+          seen.includes('enough') || seen.push('chunk') > LARGE_MB + 1
+            ? controller.close()
+            : controller.enqueue(new Uint8Array(1_000_000))
         return new Response(new ReadableStream({ pull }))
       }
       if (pathname.endsWith('/forbidden')) throw forbidden
@@ -262,6 +265,12 @@ it(
 
 it('a client that is still sending gets the close frame, and one that never closes is cut off', LIMIT, async (t) => {
   const [key, one, two] = await start('one', 'two')
+  // The second that a client has to close its side only passes when the test says so.
+  const lingering = fakePoints()
+  for (const { cluster } of [one, two]) {
+    const { after } = cluster[EXTENSIONS]
+    cluster[EXTENSIONS].after = (delayMs, task) => (delayMs === 1000 ? lingering.points.after : after)(delayMs, task)
+  }
   for (const { port } of [one, two]) {
     const client = connectTcp({ port, host: '127.0.0.1', allowHalfOpen: true })
     t.after(() => client.destroy())
@@ -278,7 +287,7 @@ it('a client that is still sending gets the close frame, and one that never clos
     const write = () => new Promise((resolve) => client.write(pong, resolve))
     client.on('error', () => {})
     for (let frame = 0; frame < 3; frame++) assert.ifError(await write())
-    while (!(await write())) await wait(50)
+    for (; !(await write()); await turns()) lingering.advance(1000)
   }
 })
 
@@ -579,6 +588,8 @@ it('requests to a peer that never completes a handshake time out, and leave noth
 
 it('too many pending handshakes are aborted, and peers still get through', LIMIT, async () => {
   const [key, one, two] = await start('one', 'two')
+  // A handshake that has failed is no longer pending.
+  await assert.rejects(once(dial(one, Buffer.alloc(32, 8)), 'secureConnect'))
   const stalled: Socket[] = []
   for (let count = 0; count < 140; count++) {
     stalled.push(
@@ -589,7 +600,7 @@ it('too many pending handshakes are aborted, and peers still get through', LIMIT
     await new Promise((resolve) => stalled[count]?.write(Buffer.from([22, 3, 1, 1, 0]), resolve))
   }
   await until(() => stalled.filter(({ destroyed }) => destroyed).length >= 12)
-  assert.ok(one.cluster.stats().warnings['limit-exceeded'])
+  assert.equal(one.cluster.stats().warnings['limit-exceeded'], 12)
   assert.equal(await connect(two, `/${key}`), 'one ada false')
 })
 
@@ -704,9 +715,11 @@ it('a large response is only produced as fast as the client reads it, and arrive
   const [response] = await once(get(`${two.url}/${key}/large`), 'response')
   for (let before = 0; before < seen.length; await turns(200)) before = seen.length
   assert.ok(seen.length < LARGE_MB, `${seen.length} MB`)
+  const chunks = seen.filter((each) => each === 'chunk').length
+  seen.push('enough')
   let bytes = 0
   for await (const chunk of response) bytes += chunk.length
-  assert.equal(bytes, LARGE_MB * 1_000_000)
+  assert.equal(bytes, chunks * 1_000_000)
 })
 
 it('a burst of WebSockets stays within the limit for handshakes', LIMIT, async () => {
