@@ -10,6 +10,8 @@ import { type AddressInfo, connect as connectTcp, createServer as createTcpServe
 import { afterEach, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { WebSocket, WebSocketServer } from 'ws'
 import { Membership, OptionsError, SizeError } from '../../src/index.ts'
 import { EXTENSIONS } from '../../src/membership/extensions.ts'
@@ -477,6 +479,23 @@ it('the requests to another member share a connection', LIMIT, async (t) => {
   assert.ok(connections.size < 5, `${connections.size} connections`)
 })
 
+it("a finished request isn't kept in memory, although its connections stay open", LIMIT, async (t) => {
+  const [key, , two] = await start('one', 'two')
+  const responses: WeakRef<object>[] = []
+  const started = (message: unknown): void => void responses.push(new WeakRef(Object(message).response))
+  subscribe('http.server.request.start', started)
+  t.after(() => unsubscribe('http.server.request.start', started))
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  for (let count = 0; count < 10; count++)
+    await (await once(get(`${two.url}/${key}`, { agent }), 'response'))[0].toArray()
+  await turns()
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc')()
+  // Node.js itself may keep the last response of each connection.
+  const kept = responses.filter((response) => response.deref() !== undefined)
+  assert.ok(responses.length >= 20 && kept.length < 8, `${kept.length} of ${responses.length}`)
+})
+
 it('a client without the secret key gets nothing from the gossip port, and is reported', LIMIT, async () => {
   const [key, one] = await start('one')
   const warnings: string[] = []
@@ -762,6 +781,16 @@ it("a key that isn't a string gets 500, and no warning quotes a request's URL or
   assert.equal((await two.rooms.fetch(key, request)).status, 500)
   assert.match(`${warnings}`, /must be a string.*must return a Response/)
   assert.doesNotMatch(`${warnings}`, /secret/)
+})
+
+it("a request or an upgrade for an object that this instance won't open is refused with 421", LIMIT, async () => {
+  const [key, one] = await start('one')
+  await one.cluster.setReady(false)
+  for (const headers of [['Connection: close'], ['Connection: upgrade', 'Upgrade: rollcall']]) {
+    const peer = dial(one, SECRET_KEY)
+    peer.write(forwarded('GET', key, ...headers))
+    assert.match((await peer.toArray()).join(''), /^HTTP\/1.1 421/)
+  }
 })
 
 it('a peer that sends garbage, or disconnects while its object is opening, does no harm', LIMIT, async () => {

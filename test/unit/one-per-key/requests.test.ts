@@ -210,6 +210,14 @@ describe('a handler', () => {
     await cluster.close()
   })
 
+  it('runs once a slow `open` has finished', async () => {
+    const { cluster } = await start(() => new Response())
+    const options = { open: () => cluster.sleep(5000), fetch: () => new Response() }
+    const games = onePerKey(cluster.member('m-1'), 'game', options)
+    assert.equal((await cluster.finish(games.fetch('a', new Request(URL)))).status, 200)
+    await cluster.close()
+  })
+
   it("isn't aborted by a complete response, after which its object can close immediately", async () => {
     let request: Request | undefined
     const { cluster, rooms } = await start((given) => {
