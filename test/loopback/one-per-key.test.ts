@@ -579,7 +579,7 @@ it('forwarding survives a key rotation, and the removed key opens no new connect
     ['use', next],
     ['remove', SECRET_KEY],
   ] as const) {
-    await two.cluster.keys[step](secretKey.toString('base64'))
+    await two.cluster.keyring[step](secretKey.toString('base64'))
     assert.equal(await connect(two, `/${key}`), 'one ada false', step)
     await handshake(next)
     if (step !== 'remove') await handshake(SECRET_KEY)

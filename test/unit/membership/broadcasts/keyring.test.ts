@@ -2,7 +2,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'
 import { OptionsError } from '../../../../src/base/errors.ts'
-import { type KeyResponse, Keys, KeysError, type KeysResult } from '../../../../src/membership/broadcasts/keyring.ts'
+import {
+  type KeyResponse,
+  Keyring,
+  KeyringError,
+  type KeyringResult,
+} from '../../../../src/membership/broadcasts/keyring.ts'
 import { formatKey } from '../../../../src/wire/layers/keyring.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../../../../src/wire/messages/serf-messages.ts'
 import type { SerfKeyResponse } from '../../../../src/wire/types.ts'
@@ -15,11 +20,11 @@ function response(fields: Partial<SerfKeyResponse> = {}): Uint8Array {
   return encodeSerfMessage({ type: 'key-response', result: true, message: '', keys: [], primaryKey: '', ...fields })
 }
 
-/** Creates `Keys` whose members respond with `responses`, by operation. By default, all confirm. `requests` lists the
+/** Creates `Keyring` whose members respond with `responses`, by operation. By default, all confirm. `requests` lists the
  *  requests. */
 function setUp(responses: Readonly<Record<string, readonly KeyResponse[]>> = {}) {
   const requests: string[] = []
-  const keys = new Keys({
+  const keys = new Keyring({
     expected: () => MEMBERS,
     request: async (operation, payload, relayFactor) => {
       const request = decodeSerfMessage(payload)
@@ -37,17 +42,17 @@ const listOf = (held: Readonly<Record<string, readonly Uint8Array[]>>): KeyRespo
     return { from, payload: response({ keys: ring.map(formatKey), primaryKey: formatKey(primary) }) }
   })
 
-async function errorOf(promise: Promise<KeysResult>): Promise<KeysError> {
+async function errorOf(promise: Promise<KeyringResult>): Promise<KeyringError> {
   try {
     await promise
   } catch (error) {
-    assert.ok(error instanceof KeysError && error.code === 'ERR_KEYS', String(error))
+    assert.ok(error instanceof KeyringError && error.code === 'ERR_KEYRING', String(error))
     return error
   }
   return assert.fail('it did not reject')
 }
 
-describe('membership.keys', () => {
+describe('membership.keyring', () => {
   it('sends a key, given as bytes or base64, to all members, and resolves if all confirm', async () => {
     const { keys, requests } = setUp()
     const result = await keys.install(K2)
@@ -63,7 +68,7 @@ describe('membership.keys', () => {
       [2, 2],
     ] as const) {
       let requests = 0
-      const keys = new Keys({
+      const keys = new Keyring({
         expected: () => (requests >= goneAfter ? ['us', 'm-2'] : MEMBERS),
         request: async () => {
           requests++
@@ -114,7 +119,7 @@ describe('membership.keys', () => {
 
   it('sends the request again if a member did not respond, and the last response of each counts', async () => {
     let round = 0
-    const keys = new Keys({
+    const keys = new Keyring({
       expected: () => MEMBERS,
       request: async () => {
         round++
@@ -186,11 +191,11 @@ describe('keys.use', () => {
 })
 
 describe('concurrent calls', () => {
-  /** Creates `Keys` whose requests wait for `end`. */
+  /** Creates `Keyring` whose requests wait for `end`. */
   function slow() {
     const log: string[] = []
     const open: (() => void)[] = []
-    const keys = new Keys({
+    const keys = new Keyring({
       expected: () => MEMBERS,
       request: (operation) => {
         log.push(operation)

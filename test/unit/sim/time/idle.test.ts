@@ -53,7 +53,7 @@ describe('sim/time/idle.ts', () => {
     const cases: [() => Promise<unknown>, string][] = [
       [() => member.setTags({ role: 'db' }), finish('setTags(...)')],
       [() => member.ping('b'), finish('ping(...)')],
-      [() => member.keys.list(), finish('keys.list(...)')],
+      [() => member.keyring.list(), finish('keyring.list(...)')],
       [() => member.query('name').collect(), finish('query(...).collect()')],
       [readQuery, finish('query(...).collect()')],
       [() => cluster.service('a').publish('text'), finish('setTags(...)')],
