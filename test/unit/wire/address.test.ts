@@ -101,9 +101,16 @@ describe('IP addresses', () => {
       '1:2:3:4:5:6:7::8:9',
       ' ::1',
       '1.2.3.4::',
+      '0x7f.0.0.1',
+      '::ffff:0x7f.0.0.1',
+      '::ffff:010.0.0.1',
     ]) {
       assert.equal(parseIp(text), undefined, text)
     }
+  })
+
+  it('::1.2.3.4 is an IPv6 address, as in Go', () => {
+    assert.equal(formatIp(parseIp('::1.2.3.4') as Uint8Array), '::102:304')
   })
 
   it('arbitrary text never causes an error, and is only parsed if it is an IP address', () => {
