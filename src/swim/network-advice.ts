@@ -1,11 +1,21 @@
 // What an operator can do if the network between two members fails.
+import type { KeyMismatch, TcpFault } from '../base/errors.ts'
 import { type Address, isIpv4 } from '../wire/address.ts'
 
-/** The error of a push/pull contains this text if the peer has accepted the connection, but has not responded. */
-export const NO_ANSWER = 'no answer: timeout'
+const FAULTS: ReadonlyMap<unknown, TcpFault> = new Map([
+  ['ECONNRESET', 'closed'],
+  ['ECONNREFUSED', 'refused'],
+  ['EMFILE', 'too-many-files'],
+  ['ENFILE', 'too-many-files'],
+  ['ENETUNREACH', 'no-route'],
+  ['EAFNOSUPPORT', 'no-route'],
+  ['EADDRNOTAVAIL', 'no-local-address'],
+])
 
-/** The error of a push/pull contains this text if the peer has closed the connection without a response. */
-export const CLOSED_EARLY = 'the peer closed the connection'
+/** Classifies the argument of `StreamHandlers.closed` by its system error code. */
+export function faultOf(error: Error | undefined): TcpFault | undefined {
+  return error === undefined ? 'closed' : FAULTS.get(Object(error.cause ?? error).code)
+}
 
 /** Why a running member closes a connection at once. */
 export const CLOSING_CAUSES =
@@ -16,21 +26,21 @@ export const LONG_PACKETS =
 
 /** Returns what to do if a member answers over UDP, but a push/pull with it has failed. If the network drops long
  *  packets, a ping and a new connection still work, because their packets are short.
- *  @param error why the push/pull has failed */
-export function tcpAdvice(error: string): string {
-  const localCause = localCauseOf(error)
+ *  @param fault why the push/pull has failed */
+export function tcpAdvice(fault: TcpFault | KeyMismatch | undefined): string {
+  const localCause = localCauseOf(fault)
   if (localCause !== undefined) return localCause
-  if (error.includes(NO_ANSWER)) return LONG_PACKETS
-  if (error.includes(CLOSED_EARLY)) return CLOSING_CAUSES
+  if (fault === 'timeout') return LONG_PACKETS
+  if (fault === 'closed') return CLOSING_CAUSES
   return 'open the TCP port on both machines'
 }
 
 /** Returns the cause of a failed connection if it can only be in this process or on this machine. */
-export function localCauseOf(error: string): string | undefined {
-  if (/E[MN]FILE/.test(error))
+export function localCauseOf(fault: TcpFault | KeyMismatch | undefined): string | undefined {
+  if (fault === 'too-many-files')
     return "this process has too many open files: it does not close its files or sockets, or 'ulimit -n' is too low"
-  if (/E(NETUNREACH|AFNOSUPPORT)/.test(error)) return 'this machine has no route to this address'
-  if (error.includes('EADDRNOTAVAIL'))
+  if (fault === 'no-route') return 'this machine has no route to this address'
+  if (fault === 'no-local-address')
     return "this machine has no free port for a new connection ('ss -s'), or no address of the same kind (IPv4 or IPv6)"
   return undefined
 }
