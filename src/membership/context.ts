@@ -1,4 +1,4 @@
-// What all parts of a `Membership` share. A part gets this interface, and does not import instance.ts.
+// What all parts of a `Membership` share. A part gets this interface, and does not import wiring.ts.
 import type { Driver } from '../driver/driver.ts'
 import type { Host } from '../driver/host.ts'
 import type { Serf } from '../serf/serf.ts'

@@ -4,8 +4,8 @@
 // A queue sends in rounds. A round goes to one member, and has a window of messages in flight. Once that member has
 // refused a message, it refuses the rest of the round too (inbox.ts), and the next round begins with that message.
 import { RemoteError, TimeoutError, TransportError } from '../base/errors.ts'
-import { packMessage } from '../membership/messages/message-frames.ts'
-import { maybeHandled } from '../membership/messages/outgoing-connections.ts'
+import { packMessage } from '../membership/connections/message-frames.ts'
+import { maybeHandled } from '../membership/connections/outgoing-connections.ts'
 import { channelOf, type Envelope, type Message, type Reply } from './inbox.ts'
 import { type Kind, quote } from './kind.ts'
 import { WAIT_MS } from './objects.ts'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { BusyCheck } from '../../../src/driver/busy-check.ts'
+import { OverloadCheck } from '../../../src/driver/overload-check.ts'
 
 /** Returns the first warning within a minute.
  *  @param pauseMs the length of a pause in each 200 ms
  *  @param used the share of a core that the process uses */
 function warningOf(pauseMs: number, used: number): string | undefined {
-  const check = new BusyCheck()
+  const check = new OverloadCheck()
   for (let now = 0; now < 60_000; now += 200) {
     const problem = check.add(pauseMs, now, used * now)
     if (problem !== undefined) return problem

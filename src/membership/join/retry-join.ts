@@ -1,7 +1,7 @@
 // Contacts the seeds, and contacts them again in the background. One attempt to contact all seeds is a round
 // (seeds.ts). The next round begins:
 //
-//   still looking (search.ts)        after about 2 s
+//   still looking (bootstrap.ts)        after about 2 s
 //   no other member is present       after 1 s, then with growing pauses of at most 45 s
 //   no seed is present               after about a minute, because the cluster may be split
 //   otherwise                        2 s after the join, then about every 5 minutes
@@ -29,7 +29,7 @@ import type { Serf } from '../../serf/serf.ts'
 import { localCauseOf, tcpAdvice } from '../../swim/network-advice.ts'
 import type { RequestFailure } from '../../swim/state.ts'
 import { Address, type Cidr, isIpv4, isWildcard, parseAddress } from '../../wire/address.ts'
-import { Search, type SearchSetup, whyKeepLooking } from './search.ts'
+import { Search, type SearchSetup, whyKeepLooking } from './bootstrap.ts'
 import { contactSeeds, type JoinResult, leadOnlyHere, type Seeds, type SeedsRound, type SeedsSetup } from './seeds.ts'
 
 const trace = tracer('join')

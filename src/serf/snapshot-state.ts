@@ -1,7 +1,7 @@
 // What one run of a member passes on to the next: writes the snapshot, and restores the Lamport clocks from it.
 // files/snapshot.ts describes the format.
 import { dropOldest } from './files/snapshot.ts'
-import type { SerfState } from './whole-state.ts'
+import type { SerfState } from './serf-state.ts'
 
 export function snapshotText({ name, swim, members, clock, events, queries, leave, lastRun }: SerfState): string {
   const hasJoined = events.old.joinedAt !== undefined

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { ListedMember } from '../../../src/cli/contact.ts'
-import { type Contacted, problemsOf } from '../../../src/cli/problems.ts'
+import type { ListedMember } from '../../../src/cli/client.ts'
+import { type Contacted, problemsOf } from '../../../src/cli/diagnosis.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
 
 /** A member that has acked a ping, and lists `known` as alive. */

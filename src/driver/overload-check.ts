@@ -10,7 +10,7 @@ const BUSY_SHARE = 0.15
 /** The same if the pauses take more time than the process has used CPU. Then its own computations are not the cause. */
 const WAITING_SHARE = 0.04
 
-export class BusyCheck {
+export class OverloadCheck {
   /** The values at the beginning of the period. */
   #start = { at: Number.NEGATIVE_INFINITY, cpuMs: 0 }
   #totalMs = 0

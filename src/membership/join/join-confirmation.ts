@@ -21,7 +21,7 @@ import type { Driver } from '../../driver/driver.ts'
 import { type Host, throwLater } from '../../driver/host.ts'
 import type { Swim } from '../../swim/swim.ts'
 import { type Address, parseAddress } from '../../wire/address.ts'
-import type { Joiner } from './join.ts'
+import type { Joiner } from './retry-join.ts'
 
 /** While this member takes over its name from another process, it pauses this long before the first push/pull. The
  *  pause doubles after each push/pull. */

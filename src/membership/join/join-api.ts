@@ -1,10 +1,10 @@
-// `membership.join`: the entry point of this folder. A join starts this member, contacts the seeds (join.ts), and waits
-// until another member lists this one (listing.ts).
+// `membership.join`: the entry point of this folder. A join starts this member, contacts the seeds (retry-join.ts), and waits
+// until another member lists this one (join-confirmation.ts).
 import { checkBoolean, checkKeys, checkObject, checkSignal } from '../../base/check.ts'
 import { ClosedError } from '../../base/errors.ts'
 import type { Context } from '../context.ts'
-import type { Joiner } from './join.ts'
-import { ListingCheck } from './listing.ts'
+import { ListingCheck } from './join-confirmation.ts'
+import type { Joiner } from './retry-join.ts'
 import { checkSeeds, type JoinResult, type Seeds } from './seeds.ts'
 
 export interface JoinOptions {
@@ -27,7 +27,7 @@ export class Joining {
     this.#context = context
   }
 
-  /** False before the start, and while this member is still looking for its cluster (search.ts). */
+  /** False before the start, and while this member is still looking for its cluster (bootstrap.ts). */
   get knowsCluster(): boolean {
     return this.#joiner?.search.isLooking === false
   }

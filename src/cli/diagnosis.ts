@@ -2,7 +2,7 @@
 
 import { isAliveOrSuspect } from '../serf/members.ts'
 import { type Address, isIpv4, sameEndpoint } from '../wire/address.ts'
-import type { ListedMember, MemberList, TcpFailure } from './contact.ts'
+import type { ListedMember, MemberList, TcpFailure } from './client.ts'
 
 /** Each problem, and what to do about it. `*` stands for the names of other members. */
 export const PROBLEMS = {
