@@ -1,13 +1,11 @@
 // Opens and closes the connections of this member to others. At the other side, incoming-messages.ts accepts them.
-//
-// Each member keeps connections to four others open, even without messages. If its process ends, the operating system
-// closes these connections, so that the four others notice the end at once (swim/failure-detector/crash-check.ts).
+// A few stay open even when idle, so that peers notice a crash (peers.ts).
 import { ClosedError, DecodeError, type MembershipError, TransportError } from '../../base/errors.ts'
 import type { StreamHandlers } from '../../driver/host.ts'
-import { isPresent, type MemberRecord, ROLLCALL_VERSION } from '../../swim/members/member.ts'
 import { CLOSING_CAUSES, faultOf, localCauseOf } from '../../swim/network-advice.ts'
 import { unpack } from '../payloads.ts'
 import { MessageConnection, type MessagesSetup } from './message-frames.ts'
+import { isAlive, type Peer, pickWatchers, reportOpened, runningPeer } from './peers.ts'
 
 /** This many connections stay open, even if they are idle. */
 const KEPT_CONNECTIONS = 4
@@ -36,7 +34,7 @@ export class OutgoingConnection extends MessageConnection {
   /** Ends the check of `#checkMachine`. Absent if no check is running. */
   endCheck: (() => void) | undefined
 
-  constructor(setup: MessagesSetup, { name, address }: MemberRecord, handlers: StreamHandlers) {
+  constructor(setup: MessagesSetup, { name, address }: Peer, handlers: StreamHandlers) {
     super(setup, name, setup.driver.dial(address, handlers))
     this.writeFrame(name, setup.serf().local.name, setup.host.timeOfDay(), ...(setup.lane ? [setup.lane] : []))
   }
@@ -60,8 +58,8 @@ export class OutgoingConnections {
    *  @throws TransportError */
   connectionTo(name: string): OutgoingConnection {
     const { host, serf } = this.#setup
-    const member = serf().swim.members.get(name)
-    if (member === undefined || !isPresent(member))
+    const member = runningPeer(serf(), name)
+    if (member === undefined)
       throw new TransportError(serf().member(name) ? `${name} is not running` : `there is no member ${name}`)
     const known = this.#connections.get(name)
     const isUsable = known !== undefined && (known.calls.bytes > 0 || known.silentMs < IDLE_MS)
@@ -91,10 +89,11 @@ export class OutgoingConnections {
   /** Closes the connections that are lost or unused, and opens others until there are `KEPT_CONNECTIONS`. After the
    *  first call, repeats this every 3 seconds. */
   maintain(): void {
-    const { driver, lane = '' } = this.#setup
+    const { driver, serf, lane = '' } = this.#setup
     const areTooMany = lane !== '' || this.#connections.size > KEPT_CONNECTIONS
     for (const connection of this.#connections.values()) this.#closeIfLostOrUnused(connection, areTooMany)
-    if (lane === '') this.#openMissing()
+    const missing = KEPT_CONNECTIONS - this.#connections.size
+    if (lane === '') for (const peer of pickWatchers(serf(), missing, this.#connections)) this.#open(peer)
     driver.schedule(`outgoing-connections${lane}`, CHECK_MS, () => this.maintain())
     this.#isSoonDue = false
   }
@@ -102,13 +101,13 @@ export class OutgoingConnections {
   #closeIfLostOrUnused(connection: OutgoingConnection, areTooMany: boolean): void {
     const { driver, serf } = this.#setup
     const { calls, peer, silentMs } = connection
-    const member = serf().swim.members.get(peer)
-    const isRunning = member !== undefined && isPresent(member)
+    const member = runningPeer(serf(), peer)
+    const isRunning = member !== undefined
     const hasMessages = calls.bytes > 0
     const isSilent = silentMs > SILENT_MS
-    const responds = member?.status === 'alive' && driver.now() - member.changedAt > RESUMED_MS
+    const responds = member?.aliveSince !== undefined && driver.now() - member.aliveSince > RESUMED_MS
     const isUnused = !isRunning || (areTooMany && silentMs > IDLE_MS)
-    if (member?.status === 'alive') connection.endCheck?.()
+    if (member?.aliveSince !== undefined) connection.endCheck?.()
     if (hasMessages ? isSilent && responds : isUnused) this.#close(connection)
     else if (hasMessages && (isSilent || !isRunning)) this.#checkMachine(connection)
   }
@@ -128,7 +127,7 @@ export class OutgoingConnections {
       end()
       // A process that was only blocked closes `check` later, because no message arrives on it. The member is then
       // alive again, so its connection stays open.
-      if (serf().swim.members.get(connection.peer)?.status !== 'alive') this.#close(connection)
+      if (!isAlive(serf(), connection.peer)) this.#close(connection)
     }
     const opened = (): void => {
       cancel()
@@ -139,28 +138,14 @@ export class OutgoingConnections {
     connection.endCheck = end
   }
 
-  #openMissing(): void {
-    const { self, members } = this.#setup.serf().swim
-    // Prefers members on other machines, because all processes of a machine can end together.
-    for (const isLocal of [false, true]) {
-      const canConnect = (member: MemberRecord): boolean =>
-        member.status === 'alive' &&
-        acceptsMessages(member) &&
-        member !== self &&
-        !this.#connections.has(member.name) &&
-        isLocal === (member.address.host === self.address.host)
-      for (const member of members.sample(KEPT_CONNECTIONS - this.#connections.size, canConnect)) this.#open(member)
-    }
-  }
-
-  #open(member: MemberRecord): OutgoingConnection {
+  #open(member: Peer): OutgoingConnection {
     const connection: OutgoingConnection = new OutgoingConnection(this.#setup, member, {
       data: (chunk) => this.#read(connection, chunk),
       closed: (error) => {
         const fault = faultOf(error)
         const isClosed = error === undefined || fault === 'closed'
         const localCause = localCauseOf(fault)
-        const cause = acceptsMessages(member)
+        const cause = member.acceptsMessages
           ? `it may have ended. If it is running, ${CLOSING_CAUSES}`
           : 'it may be a Serf agent, or an older version'
         const problem = isClosed
@@ -177,7 +162,7 @@ export class OutgoingConnections {
     const isNew = !connection.isAccepted
     try {
       for (const item of connection.read(chunk)) connection.calls.respond(item)
-      if (isNew && connection.isAccepted) this.#setup.driver.input(({ swim }) => swim.connectionOpened(connection.peer))
+      if (isNew && connection.isAccepted) reportOpened(this.#setup, connection.peer)
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error
       this.#close(connection)
@@ -243,11 +228,6 @@ export class Calls {
     this.#calls.clear()
     this.bytes = 0
   }
-}
-
-/** Returns true for a rollcall member, and false for a Serf agent. */
-export function acceptsMessages(member: MemberRecord | undefined): boolean {
-  return member?.vsn[2] === ROLLCALL_VERSION
 }
 
 /** Marks the error of a message that may have been handled, or may still be handled later. */

@@ -1,7 +1,7 @@
 // The way of a message to its object, one step at a time (src/one-per-key/router.ts, outbox.ts, inbox.ts and objects.ts).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { packMessage } from '../../../src/membership/messages/message-frames.ts'
+import { packMessage } from '../../../src/membership/connections/message-frames.ts'
 import { unpack } from '../../../src/membership/payloads.ts'
 import { type Envelope, Inbox } from '../../../src/one-per-key/inbox.ts'
 import { type Lease, type ObjectOptions, Objects } from '../../../src/one-per-key/objects.ts'
