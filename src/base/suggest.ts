@@ -16,7 +16,7 @@ export function unknownName(kind: string, name: string, known: Iterable<string>)
   let hint = ''
   if (similar !== undefined) hint = `: did you mean "${similar}"?`
   else if (names.length <= MAX_NAMES_LISTED) hint = ` (known: ${names.join(', ')})`
-  const message = `there is no ${kind} "${name}"${hint}`
+  const message = `unknown ${kind} "${name}"${hint}`
   return new OptionsError(name, undefined, message, message)
 }
 

@@ -7,16 +7,16 @@ import type { ListedMember, MemberList, TcpFailure } from './client.ts'
 /** Each problem, and what to do about it. `*` stands for the names of other members. */
 export const PROBLEMS = {
   'not-running': {
-    what: 'nothing listens at this port',
-    todo: 'The process has ended, it listens at another address or port, or a firewall rejects the connection.',
+    what: 'nothing is listening on this port',
+    todo: "The process has exited, it's listening on another address or port, or a firewall is rejecting connections.",
   },
   unreachable: {
-    what: 'no answer by TCP or UDP',
+    what: 'no response over TCP or UDP',
     todo: 'The machine is down, or a firewall blocks the port.',
   },
   'no-route': {
     what: 'this machine has no route to this address',
-    todo: 'If the other members have no route to it either, set `advertise` so that all members have IPv4 addresses, or all IPv6. Otherwise, run this command on another machine.',
+    todo: "If its peers can't reach it either, set `advertise` so that all members use IPv4 or all use IPv6. Otherwise, run this command on another machine.",
   },
   'tcp-blocked': {
     what: 'UDP works, TCP is blocked',
@@ -27,68 +27,68 @@ export const PROBLEMS = {
     todo: 'Allow UDP from and to its port in the firewall, at least between this machine and the member.',
   },
   'long-packets': {
-    what: 'long packets do not arrive',
-    todo: 'The network drops them (MTU). Run `sysctl -w net.ipv4.tcp_mtu_probing=1` on all machines.',
+    what: 'large packets are being dropped',
+    todo: 'This is usually an MTU mismatch. Run `sysctl -w net.ipv4.tcp_mtu_probing=1` on all machines.',
   },
   'no-reply': {
-    what: 'accepts connections, but does not answer',
-    todo: 'The process is stopped, or its event loop is blocked. Look at its CPU usage. Or a proxy accepts the connections.',
+    what: "accepts connections, but doesn't respond",
+    todo: 'The process is suspended, its event loop is blocked (check its CPU usage), or a proxy is accepting the connections.',
   },
   closed: {
-    what: 'closes the connection without an answer',
-    todo: 'CLUSTER_LABEL is not the label of the cluster, the `allowedCidrs` of the member exclude this machine, or a forwarded port has no process.',
+    what: 'closes the connection without responding',
+    todo: "Check that CLUSTER_LABEL matches the cluster's label, that the member's `allowedCidrs` includes this machine, and that any forwarded port has a process behind it.",
   },
   'closed-after-ack': {
-    what: 'answers pings, but closes connections',
-    todo: 'Its process may have too many open files. Compare `ls /proc/PID/fd | wc -l` with `ulimit -n` on its machine. Or its `allowedCidrs` exclude this machine, or a proxy closes the connections.',
+    what: 'responds to pings, but closes connections',
+    todo: 'It may have too many open files: compare `ls /proc/PID/fd | wc -l` with `ulimit -n` on its machine. Otherwise, its `allowedCidrs` excludes this machine, or a proxy is closing the connections.',
   },
   encrypted: {
     what: 'the cluster is encrypted',
-    todo: 'Set CLUSTER_KEY to its key, or use --keyring FILE.',
+    todo: 'Set CLUSTER_KEY to its secret key, or use --keyring FILE.',
   },
   'wrong-key': {
-    what: 'the key is wrong',
-    todo: 'Set CLUSTER_KEY, or the first key in the file of --keyring, to a key of this member.',
+    what: 'wrong secret key',
+    todo: "Set CLUSTER_KEY, or the first entry in the --keyring file, to one of this member's secret keys.",
   },
   'not-encrypted': {
-    what: 'this member is not encrypted',
-    todo: 'If no member is encrypted, unset CLUSTER_KEY and do not use --keyring.',
+    what: "this member doesn't use encryption",
+    todo: 'If no member does, unset CLUSTER_KEY and drop --keyring.',
   },
   'not-a-member': {
-    what: 'another program answers',
-    todo: 'Check the port. The default port of members is 7946.',
+    what: 'another program is using this port',
+    todo: 'Check the port. Members listen on 7946 by default.',
   },
   'no-ack': {
-    what: 'no answer by UDP',
-    todo: 'TCP was not tried, because many members do not answer. Run this command with the address of this member.',
+    what: 'no response over UDP',
+    todo: "TCP wasn't tried, because too many members are unresponsive. Run this command again with this member's address.",
   },
   'other-member': {
     what: 'has the same address as *',
-    todo: 'If it is running, set its option `advertise` to an address of its own. If it has ended, the members notice this within seconds.',
+    todo: "If it's running, set its `advertise` option to a unique address. If it has exited, its peers will notice within seconds.",
   },
   'local-address': {
-    what: 'other machines cannot reach this address',
-    todo: 'Set its option `advertise` to an address that the other members can reach.',
+    what: "other machines can't reach this address",
+    todo: 'Set its `advertise` option to an address that its peers can reach.',
   },
   'not-listed': {
-    what: 'does not list *',
-    todo: 'Its log says why. Usually its option `allowedCidrs` rejects the other member.',
+    what: "doesn't list *",
+    todo: 'Check its log. Usually its `allowedCidrs` option excludes the other member.',
   },
   'old-address': {
-    what: 'knows * at an old address',
-    todo: 'The other member has restarted at a new address. Members accept it within seconds, Serf agents after about a minute.',
+    what: 'lists * at an old address',
+    todo: 'The other member restarted at a new address. rollcall accepts that within seconds, Serf agents after about a minute.',
   },
   'listed-as-dead': {
     what: 'considers * dead',
-    todo: 'The other member answers this command, but not this member. Look for a firewall between the two. If it has restarted at a new address, Serf agents accept it after about a minute.',
+    todo: 'The other member responds to this command but not to this member, so look for a firewall between the two. If it restarted at a new address, Serf agents accept that after about a minute.',
   },
   'other-ip-version': {
-    what: 'does not see * as alive: one side has an IPv4 address, the other an IPv6 address',
-    todo: 'All members need IPv4 addresses, or all need IPv6 addresses. Change the option `advertise`, or the network of the machine.',
+    what: "doesn't see * as alive: one uses IPv4 and the other IPv6",
+    todo: "All members must use IPv4, or all IPv6. Change the `advertise` option or the machine's network.",
   },
   suspects: {
     what: 'suspects *',
-    todo: 'Some member got no answer from the other one. Call `String(cluster.explain(name))` in this process to see which.',
+    todo: "The other member missed a probe. Log `String(cluster.explain(name))` in this member's process to see whose.",
   },
 } as const
 

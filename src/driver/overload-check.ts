@@ -33,12 +33,12 @@ export class OverloadCheck {
     this.#longestMs = 0
     const period = `${Math.round(periodMs / 1000)} s`
     if (totalMs > Math.max(usedMs, WAITING_SHARE * periodMs)) {
-      const used = `${Math.round((100 * usedMs) / periodMs)} % of a core`
-      const problem = `this process often had to wait in the last ${period}, but used only ${used}`
-      return `${problem}. Probably its CPU limit is too low, or it waits in synchronous calls`
+      const used = `${Math.round((100 * usedMs) / periodMs)}% of a core`
+      const problem = `this process stalled repeatedly in the last ${period}, but used only ${used}`
+      return `${problem}. Check for CPU throttling (a low CPU limit) or synchronous I/O`
     }
     if (totalMs < BUSY_SHARE * periodMs) return undefined
-    const problem = `the event loop was blocked again and again for ${period}, up to ${Math.round(longestMs)} ms each time`
-    return `${problem}: look for long computations`
+    const problem = `the event loop was blocked repeatedly over the last ${period}, for up to ${Math.round(longestMs)} ms at a time`
+    return `${problem}. Look for CPU-heavy synchronous code`
   }
 }

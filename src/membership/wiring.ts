@@ -201,8 +201,7 @@ export class Instance implements Context {
     driver.run(serf, this.tags.start())
     for (const { code, message } of warnings) driver.warn(code, message)
     if (host.memberStarted?.()) {
-      const problem =
-        'this worker thread and the thread that has created it are two members, so they own different keys'
+      const problem = 'this worker thread and its parent thread are separate members, so they own different keys'
       driver.warn('worker-thread', `${problem}. Call isOwner in the main thread, and pass the result to the worker`)
     }
     this.#endMetrics = options.opentelemetry && observeMetrics(options.opentelemetry, () => statsOf(this))

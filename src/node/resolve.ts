@@ -33,7 +33,7 @@ export async function resolveName(
   })
   latest = lookingUp.catch(() => {})
   const found = [...(await untilAborted(lookingUp, signal))].flatMap((text) => parseIp(text) ?? [])
-  if (found.length === 0) throw new TransportError(`cannot resolve ${JSON.stringify(name)}: it has no address`)
+  if (found.length === 0) throw new TransportError(`can't resolve ${JSON.stringify(name)}: no addresses found`)
   return found
 }
 
@@ -42,6 +42,6 @@ async function addressesOf(name: string, lookupAll: Lookup): Promise<ReadonlySet
     const results = await lookupAll(name, { all: true })
     return new Set(results.map(({ address }) => address))
   } catch (cause) {
-    throw new TransportError(`cannot resolve ${JSON.stringify(name)}: ${codeOf(cause)}`, cause)
+    throw new TransportError(`can't resolve ${JSON.stringify(name)}: ${codeOf(cause)}`, cause)
   }
 }

@@ -237,7 +237,7 @@ export class Directory {
       for (const each of this.#peers.values()) each.servedWithout = false
     }
     if (isOutdated && this.#holder.entries.size > 0) {
-      this.#holder.dropAll(`${peer.member.name} went on without this instance, so it may have newer data`)
+      this.#holder.dropAll(`${peer.member.name} took over from this instance, so it may have newer data`)
       for (const each of this.#peers.values()) this.#read(each)
     } else if (heard !== undefined) this.#read(peer)
   }

@@ -75,7 +75,9 @@ export class Doubt {
       const isConclusive = greeted === roster() && !answers.includes(null) && 2 * heard.length >= answers.length
       if (state.tokens.length === 0 || heard.some((token) => state.tokens.includes(token))) state.pausedMs = 0
       if (isConclusive && state.pausedMs > this.#kind.points.suspicionMs)
-        this.#holder.dropAll('this process hung, and its peers, which may have saved newer data meanwhile, are gone')
+        this.#holder.dropAll(
+          'this process hung, and the peers that may have saved newer data in the meantime are no longer running',
+        )
       if (isConclusive && knewOwners && this.#knowsOwners()) {
         this.#state = undefined
         return

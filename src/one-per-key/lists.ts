@@ -95,7 +95,7 @@ export class Lists {
       if ((await this.#readOnce(read)) || !(await this.#kind.backOff(attempt))) return
       if (this.theirs === undefined && this.#kind.now() > warnAt)
         this.#kind.warn(
-          `can't open objects until ${this.#peer} says which ones it has. Both instances must reach each other and see the same members`,
+          `can't open objects until ${this.#peer} reports which ones it holds. Check that both instances can reach each other and see the same members`,
         )
     }
   }

@@ -85,7 +85,7 @@ export class Outbox {
         // `#round` has stopped waiting for this message, so later ones may have overtaken it.
         if (!queue.tickets.has(ticket) && (typeof reply === 'string' || round.isDead)) {
           const error = new TransportError(
-            `${this.#about(key)}: later messages went ahead while ${round.to} didn't respond`,
+            `${this.#about(key)}: later messages were sent while ${round.to} wasn't responding`,
           )
           throw typeof reply === 'string' ? error : maybeHandled(error)
         }
@@ -127,7 +127,7 @@ export class Outbox {
       const late = (): void =>
         ticket.fail(
           new TimeoutError(
-            `${this.#about(key)}: the message timed out unhandled. Check that a ready instance holds this kind, and that open() and save() finish`,
+            `${this.#about(key)}: the message timed out before it was handled. Check that a ready instance calls onePerKey with this name, and that open() and save() finish`,
           ),
         )
       const cancel = after(endsAt - clock.now(), late)

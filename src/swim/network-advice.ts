@@ -22,7 +22,7 @@ export const CLOSING_CAUSES =
   "it may have too many open files ('ulimit -n'), or its `allowedCidrs` may exclude this machine"
 
 export const LONG_PACKETS =
-  "the network may drop long packets (MTU). Run 'sysctl -w net.ipv4.tcp_mtu_probing=1' on all machines"
+  "the network may be dropping large packets (MTU mismatch). Run 'sysctl -w net.ipv4.tcp_mtu_probing=1' on all machines"
 
 /** Returns what to do if a member answers over UDP, but a push/pull with it has failed. If the network drops long
  *  packets, a ping and a new connection still work, because their packets are short.
@@ -38,15 +38,15 @@ export function tcpAdvice(fault: TcpFault | KeyMismatch | undefined): string {
 /** Returns the cause of a failed connection if it can only be in this process or on this machine. */
 export function localCauseOf(fault: TcpFault | KeyMismatch | undefined): string | undefined {
   if (fault === 'too-many-files')
-    return "this process has too many open files: it does not close its files or sockets, or 'ulimit -n' is too low"
+    return "this process has too many open files: it's leaking files or sockets, or 'ulimit -n' is too low"
   if (fault === 'no-route') return 'this machine has no route to this address'
   if (fault === 'no-local-address')
-    return "this machine has no free port for a new connection ('ss -s'), or no address of the same kind (IPv4 or IPv6)"
+    return "this machine is out of ephemeral ports (check 'ss -s'), or has no address in the same family (IPv4 or IPv6)"
   return undefined
 }
 
 /** Returns what to do if only one of two members has an IPv4 address. Then there may be no route between them. */
 export function ipVersionAdvice(own: Address, other: Address): string | undefined {
   if (isIpv4(own.ip) === isIpv4(other.ip)) return undefined
-  return `there may be no route between it and this member at ${own.key}. Set 'advertise' so that all members have IPv4, or all IPv6`
+  return `there may be no route between it and this member at ${own.key}. Set 'advertise' so that all members use IPv4, or all use IPv6`
 }

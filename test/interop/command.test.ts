@@ -93,18 +93,18 @@ interopTest(
           return pattern.test(output) ? undefined : output
         })
 
-      await shows(/^strict .*does not list refused$/m)
+      await shows(/^strict .*doesn't list refused$/m)
       await network.drop({ at: [first], protocol: 'tcp', from: [outside] })
       await shows(/^10.77.0.2:7946: UDP works, TCP is blocked/)
       await network.drop({ at: [first], from: [outside] })
-      await shows(/^10.77.0.2:7946: no answer by TCP or UDP/)
+      await shows(/^10.77.0.2:7946: no response over TCP or UDP/)
       await network.heal()
       await network.drop({ at: others.slice(0, 1), protocol: 'udp' })
       await shows(/^serf .* alive .*TCP works, UDP is blocked$/m)
       await network.heal()
       await refused.kill()
       await agent.kill()
-      await shows(/^10.77.0.2:7946: nothing listens/)
+      await shows(/^10.77.0.2:7946: nothing is listening/)
     } finally {
       await cluster.stop()
       await network.remove()

@@ -5,7 +5,7 @@ import { interopTest } from './support/cluster.ts'
 interopTest('D-78: join knows that the merge filter of a Serf member rejects this member', async (cluster) => {
   const serf = await cluster.start('serf', { name: 'serf', flags: ['-reject', 'rejected'] })
   const rejected = await cluster.startOutsider('node', { name: 'rejected' })
-  await assert.rejects(rejected.join([serf.address]), /answered, but no member lists this one/)
+  await assert.rejects(rejected.join([serf.address]), /responded, but the cluster hasn't accepted this member/)
   await rejected.kill()
   await cluster.start('node', { name: 'accepted', join: [serf.address] })
   await cluster.agree()

@@ -36,7 +36,7 @@ describe('D-74: two members that reach each other only through others', () => {
         const expected = [
           ['m-4', 'm-5'],
           ['m-5', 'm-4'],
-        ].map(([from, to]) => `${from}: ${to} cannot be reached from here only through other members: ${advice}`)
+        ].map(([from, to]) => `${from}: ${to} isn't directly reachable only through other members: ${advice}`)
         assert.deepEqual([...new Set(warnings)].sort(), expected)
       })
     })

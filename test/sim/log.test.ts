@@ -21,8 +21,8 @@ it('a new member logs the others in one line, and each of them logs the new memb
 
 it('the member whose clock is behind reports the others', async () => {
   for (const [aheadMs, expected] of [
-    [60_000, ['m-1: the clock of odd is 60 s ahead of the clock here']],
-    [-60_000, ['odd: the clock of m-1 is 60 s ahead of the clock here']],
+    [60_000, ['m-1: clock skew: odd is 60 s ahead of this machine. Check NTP on both']],
+    [-60_000, ['odd: clock skew: m-1 is 60 s ahead of this machine. Check NTP on both']],
     [10_000, []],
   ] as const) {
     const cluster = new Cluster({ seed: 1 })

@@ -23,7 +23,7 @@ describe('workers of node:cluster', () => {
     it(`two workers of a cluster cannot share a port for ${mode.toUpperCase()}`, LIMIT, async () => {
       const [first, second = ''] = await workers(mode)
       assert.equal(first, 'bound')
-      assert.match(second, /^cannot bind .*: EADDRINUSE/)
+      assert.match(second, /^can't bind .*: EADDRINUSE/)
     })
   }
 

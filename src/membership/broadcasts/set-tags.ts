@@ -46,7 +46,7 @@ export class OwnTags {
         if (starting === undefined) return
         await starting
       }
-      await broadcast(this.#context, 'the new tags are set', (serf, done) => {
+      await broadcast(this.#context, 'the tags were updated locally', (serf, done) => {
         if (serf.swim.state.isLeaving) return done() // The leave message is the last word about this member.
         this.#firstRole ??= tags.role
         const movesKeys = tags[READY_TAG] !== serf.local.tags[READY_TAG]

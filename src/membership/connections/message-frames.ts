@@ -147,7 +147,7 @@ export class MessageConnection {
       if (typeof from !== 'string' || from.length > MAX_TOKEN_LENGTH) throw new DecodeError('a frame without a token')
       this.#peerToken ??= from
       if (from !== this.#peerToken || to !== this.token || number !== this.#framesRead++)
-        throw new DecodeError('a frame of another connection')
+        throw new DecodeError('a frame that belongs to another connection')
       if (number === 0) {
         this.writeFrame() // Contains the token of the listener, which shows that the connection is no replay.
         this.#writeItems()

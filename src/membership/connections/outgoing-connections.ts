@@ -60,7 +60,7 @@ export class OutgoingConnections {
     const { host, serf } = this.#setup
     const member = runningPeer(serf(), name)
     if (member === undefined)
-      throw new TransportError(serf().member(name) ? `${name} is not running` : `there is no member ${name}`)
+      throw new TransportError(serf().member(name) ? `${name} isn't running` : `unknown member ${name}`)
     const known = this.#connections.get(name)
     const isUsable = known !== undefined && (known.calls.bytes > 0 || known.silentMs < IDLE_MS)
     if (!isUsable || known.stream.peer.key !== member.address.key) {
@@ -146,11 +146,11 @@ export class OutgoingConnections {
         const isClosed = error === undefined || fault === 'closed'
         const localCause = localCauseOf(fault)
         const cause = member.acceptsMessages
-          ? `it may have ended. If it is running, ${CLOSING_CAUSES}`
-          : 'it may be a Serf agent, or an older version'
+          ? `it may have exited. If it's still running, ${CLOSING_CAUSES}`
+          : "it may be a Serf agent or an older version, which can't receive messages"
         const problem = isClosed
-          ? `${member.name} has closed the connection at once: ${cause}`
-          : `cannot connect to ${member.name} at ${member.address.key}: ${error.message}${localCause ? ` (${localCause})` : ''}`
+          ? `${member.name} closed the connection immediately: ${cause}`
+          : `can't connect to ${member.name} at ${member.address.key}: ${error.message}${localCause ? ` (${localCause})` : ''}`
         this.#close(connection, connection.isAccepted ? undefined : new TransportError(problem))
       },
     })
@@ -166,7 +166,7 @@ export class OutgoingConnections {
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error
       this.#close(connection)
-      this.#setup.driver.warn('message-invalid', `stream from ${connection.stream.peer.key}: ${error.message}`)
+      this.#setup.driver.warn('message-invalid', `connection to ${connection.stream.peer.key}: ${error.message}`)
     }
   }
 

@@ -13,20 +13,20 @@ interface Metric {
 
 // biome-ignore format: a table
 const METRICS: readonly Metric[] = [
-  { name: 'members', type: 'gauge', help: 'Members in the list', read: (stats) => stats.states, label: 'state' },
+  { name: 'members', type: 'gauge', help: "Members in the member list", read: (stats) => stats.states, label: 'state' },
   { name: 'ready', type: 'gauge', help: '1 if this member is ready', read: (stats) => stats.isReady },
   { name: 'owns_keys', type: 'gauge', help: '1 if this member can own keys', read: (stats) => stats.ownsKeys },
-  { name: 'health', type: 'gauge', help: '0 if all is well, at most 7', read: (stats) => stats.health },
-  { name: 'blocked_ms', type: 'counter', help: 'Time of a blocked event loop', read: (stats) => stats.blockedMs },
+  { name: 'health', type: 'gauge', help: "Local health score, from 0 (healthy) to 7", read: (stats) => stats.health },
+  { name: 'blocked_ms', type: 'counter', help: "Time the event loop was blocked", read: (stats) => stats.blockedMs },
   { name: 'messages_sent', type: 'counter', help: 'Messages sent', read: (stats) => stats.messages.sent },
-  { name: 'messages_failed', type: 'counter', help: 'Messages failed', read: (stats) => stats.messages.failed },
+  { name: 'messages_failed', type: 'counter', help: "Messages that failed", read: (stats) => stats.messages.failed },
   { name: 'events', type: 'counter', help: 'Events emitted', read: (stats) => stats.events, label: 'type' },
   { name: 'warnings', type: 'counter', help: 'Warnings', read: (stats) => stats.warnings, label: 'code' },
   { name: 'objects_open', type: 'gauge', help: 'Open objects', read: byKind('open'), label: 'kind' },
   { name: 'objects_unsaved', type: 'gauge', help: 'Objects whose save is failing', read: byKind('unsaved'), label: 'kind' },
-  { name: 'objects_opened', type: 'counter', help: 'Calls of open', read: byKind('opened'), label: 'kind' },
+  { name: 'objects_opened', type: 'counter', help: "Calls to open()", read: byKind('opened'), label: 'kind' },
   { name: 'objects_forwarded', type: 'counter', help: 'Requests and messages forwarded', read: byKind('forwarded'), label: 'kind' },
-  { name: 'objects_dropped', type: 'counter', help: 'Objects dropped without save', read: byKind('dropped'), label: 'kind' },
+  { name: 'objects_dropped', type: 'counter', help: "Objects dropped without saving", read: byKind('dropped'), label: 'kind' },
 ]
 
 function byKind(field: keyof ObjectStats): Metric['read'] {

@@ -97,10 +97,10 @@ export class Search {
 /** Returns why this round suggests that a cluster is running already, or `undefined` if a new one may start.
  *  Source: Akka Cluster, where only a node that is among its own seed nodes forms a new cluster. */
 export function whyKeepLooking({ failed, includesSelf }: SeedsRound): string | undefined {
-  if (failed.some(({ reason }) => reason === 'rejected')) return 'a running seed rejects it'
+  if (failed.some(({ reason }) => reason === 'rejected')) return 'a running seed rejected it'
   // DNS can be down or stale, so only a member that's among its own seeds goes ahead. A list of addresses can't fail.
   if (includesSelf || !failed.some(({ seed, reason }) => seed !== undefined || reason === 'unresolved'))
     return undefined
   const advice = "in Kubernetes, set publishNotReadyAddresses; elsewhere, add this member's address to the seeds"
-  return `DNS may be down or stale: no seed leads to its own address (${advice})`
+  return `DNS may be down or stale: no seed resolves to this member's own address (${advice})`
 }

@@ -1,5 +1,5 @@
-// `membership.join`: the entry point of this folder. A join starts this member, contacts the seeds (retry-join.ts), and waits
-// until another member lists this one (join-confirmation.ts).
+// `membership.join`: the entry point of this folder. A join starts this member, contacts the seeds (retry-join.ts), and
+// waits until another member lists this one (join-confirmation.ts).
 import { checkBoolean, checkKeys, checkObject, checkSignal } from '../../base/check.ts'
 import { ClosedError } from '../../base/errors.ts'
 import type { Context } from '../context.ts'
@@ -59,7 +59,7 @@ export class Joining {
     try {
       await lifecycle.start()
       signal?.throwIfAborted()
-      if (lifecycle.status !== 'running') throw new ClosedError('closed during join')
+      if (lifecycle.status !== 'running') throw new ClosedError('this Membership was closed while joining')
       const joiner = this.#joiner as Joiner
       const result = await joiner.join(checkedSeeds, required, signal)
       if (result.joined.length > 0 || !this.#context.started().hasPeers() || joiner.search.isLooking)

@@ -111,8 +111,8 @@ export class ListingCheck {
     }
     if (swim.nameOwner !== undefined) return this.#takeOver()
     if (seed === undefined || swim.isListed) return
-    const problem = `it cannot reach ${swim.self.address.key}, or its merge filter (Consul: another datacenter) rejects this member`
-    throw unlisted(seed, answers ? (swim.state.sharedAddress ?? problem) : 'the seed does not answer any more')
+    const problem = `the seed can't reach ${swim.self.address.key}, or its merge filter rejects this member (in Consul: a different datacenter)`
+    throw unlisted(seed, answers ? (swim.state.sharedAddress ?? problem) : 'the seed stopped responding')
   }
 
   /** Resolves when the name owner has ended, and another member lists this member instead. While the name owner is
@@ -130,7 +130,7 @@ export class ListingCheck {
         if (swim.isListed) return
         throw unlisted(
           owner.reportedBy,
-          `it knows this member at ${owner.address.key}, not at ${swim.self.address.key}`,
+          `the seed lists this member at ${owner.address.key} instead of ${swim.self.address.key}`,
         )
       }
       const hasJustStopped = isRunning && (await this.#stopsWithin(owner.address, pauseMs))
@@ -177,6 +177,6 @@ export class ListingCheck {
 }
 
 function unlisted({ key }: Address, cause: string): JoinError {
-  const message = `answered, but no member lists this one: ${cause}`
+  const message = `responded, but the cluster hasn't accepted this member: ${cause}`
   return new JoinError([{ address: key, reason: 'rejected', message, error: new TransportError(message) }])
 }

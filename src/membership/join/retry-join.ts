@@ -71,9 +71,9 @@ const SEARCH_RETRY_MS = 2000
 
 /** What is wrong with the keys, if a push/pull fails because of encryption. */
 const KEY_ADVICE: ReadonlyMap<SeedFailure['detail'], string> = new Map([
-  ['wrong-key', 'the key of this member is not the key of the cluster'],
-  ['no-local-key', 'this member has no key: set secretKey'],
-  ['no-remote-key', 'this member has a key, and the seed has none'],
+  ['wrong-key', "this member's secretKey doesn't match the cluster's"],
+  ['no-local-key', 'the cluster is encrypted, so set secretKey'],
+  ['no-remote-key', "this member has a secretKey, but the seed doesn't"],
 ])
 
 export interface JoinerSetup extends SearchSetup {
@@ -165,7 +165,7 @@ export class Joiner {
         const invalid = joined.length + found.length === 0 && failed.find(({ reason }) => reason === 'invalid')
         if (invalid) throw invalid.error
         const error = isRequired && joined.length === 0 ? await this.#joinError(failed) : undefined
-        if (!isRunning()) throw new ClosedError('closed during join')
+        if (!isRunning()) throw new ClosedError('this Membership was closed while joining')
         if (error !== undefined) throw error
         if (joined.length > 0) {
           if (group !== this.#joinSeeds) return
@@ -196,7 +196,7 @@ export class Joiner {
   /** Aborts the rounds in progress, and forgets the seeds. */
   close(): void {
     this.#joinSeeds = undefined
-    for (const round of this.#rounds) round.abort(new ClosedError('closed during join'))
+    for (const round of this.#rounds) round.abort(new ClosedError('this Membership was closed while joining'))
   }
 
   /** Makes a push/pull with an address. Resolves to the failure, if there is one.
@@ -218,16 +218,19 @@ export class Joiner {
     const isClosed = detail === 'closed'
     if (isConnected && !isClosed && detail !== 'timeout') return message
     const ping = this.#setup.driver.ask((serf, done) => serf.ping('', done, to))
-    if ((await ping.catch(() => {})) !== undefined) return `${message}, but it answers over UDP: ${tcpAdvice(detail)}`
+    if ((await ping.catch(() => {})) !== undefined) return `${message}, but it responds over UDP: ${tcpAdvice(detail)}`
     if (isClosed)
-      return `${message}, and no answer over UDP: its key or label may differ, or its allowedCidrs exclude this machine`
-    if (isConnected) return `${message}, and no answer over UDP: its process is stopped, or a proxy accepts connections`
+      return `${message}, and no response over UDP: check that secretKey and label match, and that its allowedCidrs includes this machine`
+    if (isConnected)
+      return `${message}, and no response over UDP: its process is hung, or a proxy is accepting the connections`
     const { host } = this.#setup.bound
     const isLocal = host.startsWith('127.') && !to.host.startsWith('127.')
-    const hint = isLocal ? `. Other machines cannot reach this member, because of the option bind: '${host}'` : ''
+    const hint = isLocal ? `. Other machines can't reach this member, because bind is '${host}'` : ''
     const start =
-      seed === undefined ? 'start it, or' : 'check that the name leads to a running member, not to a load balancer, and'
-    return `${message}, and no answer over UDP: ${start} open its port for TCP and UDP${hint}`
+      seed === undefined
+        ? 'start it, or'
+        : 'check that the name resolves to a running member, not to a load balancer, and'
+    return `${message}, and no response over UDP: ${start} open its port for TCP and UDP${hint}`
   }
 
   #replaceSeeds(group: SeedGroup, soFar: SeedsRound): void {
@@ -296,8 +299,7 @@ export class Joiner {
           })
         }
         if (group.hadObjection && objection === undefined && serf.hasPeers() && !serf.hasMetCluster) {
-          const result =
-            'so this member has started a new cluster with the other new members, and they now run every job'
+          const result = 'so this member formed a new cluster with the other new members, and they now own every key'
           driver.warn('join-failed', `the seeds no longer point to a running cluster, ${result}`)
         }
         group.hadObjection = objection !== undefined
@@ -308,8 +310,8 @@ export class Joiner {
           round.failed.length === 0 &&
           leadOnlyHere(seeds, defaultPorts)
         ) {
-          const advice = "Name an address of another process, with its port, or set 'bind' to a range of ports"
-          driver.warn('join-failed', `no seed leads to another process: ${seeds.join(', ')}. ${advice}`)
+          const advice = "Add another process's address and port, or set 'bind' to a port range"
+          driver.warn('join-failed', `no seed points to another process: ${seeds.join(', ')}. ${advice}`)
         }
         if (wasAlone && serf.hasPeers()) onJoined(round.joined)
         const longestMs = this.search.isLooking ? SEARCH_RETRY_MS : serf.hasPeers() ? SPLIT_RETRY_MS : LAST_RETRY_MS
@@ -416,7 +418,7 @@ export class Joiner {
     work: (limit: AbortSignal) => Promise<Value>,
   ): Promise<Value> {
     const limit = new AbortController()
-    const abort = (): void => limit.abort(new TimeoutError(`${what} took longer than ${timeoutMs} ms`))
+    const abort = (): void => limit.abort(new TimeoutError(`${what} timed out after ${timeoutMs} ms`))
     const cancel = this.#setup.driver.after(timeoutMs, abort)
     return untilAborted(work(limit.signal), limit.signal).finally(cancel)
   }

@@ -37,11 +37,11 @@ export async function chooseAdvertised(
   const given = advertise?.ip ?? (isWildcard(bind.ip) ? undefined : bind.ip)
   const ip = given ?? (await host.reachableAddress(bind.ip))
   if (ip === undefined) {
-    throw new TransportError(`no address that other members could reach was found for ${bind.key}: set 'advertise'`)
+    throw new TransportError(`couldn't find an address for ${bind.key} that peers can reach: set 'advertise'`)
   }
   const warnings: Advertised['warnings'][number][] = []
   if (kindOf(ip) === 'public' && keyring === undefined && keyringPath === undefined) {
-    const message = `this member advertises the public address ${formatIp(ip)} without encryption. Others reject it unless their allowedCidrs contain it: set 'secretKey'`
+    const message = `this member advertises the public address ${formatIp(ip)} without encryption, so peers reject it unless it's in their allowedCidrs. Set 'secretKey'`
     warnings.push({ code: 'unencrypted-public', message })
   }
   if (given !== undefined) return { ip, warnings }

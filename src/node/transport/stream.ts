@@ -79,7 +79,7 @@ export class TcpStream implements Stream {
   write(bytes: Uint8Array): void {
     if (this.#isEnding || this.#socket.destroyed) return
     if (this.#socket.writableLength + bytes.length > MAX_QUEUED_BYTES) {
-      this.#socket.destroy(new TransportError(`${MAX_QUEUED_BYTES} bytes already wait to be sent`))
+      this.#socket.destroy(new TransportError(`the send buffer is full (${MAX_QUEUED_BYTES} bytes)`))
       return
     }
     this.#socket.write(bytes)

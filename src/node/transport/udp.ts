@@ -91,7 +91,7 @@ export class UdpSocket {
     try {
       // Deno has no `getSendQueueSize`.
       if ((this.#socket.getSendQueueSize?.() ?? 0) > MAX_QUEUED_BYTES) {
-        throw new TransportError(`packet to ${to.key}: ${MAX_QUEUED_BYTES} bytes already wait to be sent`)
+        throw new TransportError(`packet to ${to.key}: the send buffer is full (${MAX_QUEUED_BYTES} bytes)`)
       }
       // Without a callback, Node.js does not report a failed send.
       this.#socket.send(packet, to.port, host, (error) => {

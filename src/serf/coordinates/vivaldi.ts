@@ -180,7 +180,7 @@ function problemOf(other: Coordinate, dimensions: number): string | undefined {
   if (vector.length !== dimensions) return `it has ${vector.length} dimensions instead of ${dimensions}`
   if (!hasOnlyNumbers(other)) return 'it contains a number that is not finite'
   if (!isNear(other)) return `it is more than ${MAX_DISTANCE} s away`
-  if (error < 0 || error > MAX_ERROR || height < 0) return `its error is ${error}, and its height ${height}`
+  if (error < 0 || error > MAX_ERROR || height < 0) return `its error (${error}) or height (${height}) is out of range`
   return undefined
 }
 

@@ -12,7 +12,7 @@ export function parseKeyringFile(bytes: Uint8Array): Keyring {
   const keys = parseList(bytes)
   if (keys.length === 0) throw new DecodeError('it contains no keys')
   try {
-    return new Keyring(keys.map((key, at) => parseKey(key, `the key at ${at}`)))
+    return new Keyring(keys.map((key, at) => parseKey(key, `entry ${at}`)))
   } catch (error) {
     if (error instanceof OptionsError) throw new DecodeError(`${error.option}: ${error.limit}`)
     throw error
@@ -29,10 +29,10 @@ function parseList(bytes: Uint8Array): readonly string[] {
     list = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch {
     // The error of the parser is dropped, because it quotes the text, which can contain keys.
-    throw new DecodeError('it is not valid JSON')
+    throw new DecodeError("it isn't valid JSON")
   }
   if (!Array.isArray(list) || list.some((key) => typeof key !== 'string')) {
-    throw new DecodeError('it is not a list of base64 keys')
+    throw new DecodeError("it isn't an array of base64 keys")
   }
   return list
 }

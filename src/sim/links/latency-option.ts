@@ -24,7 +24,7 @@ export function checkLatency(option: string, latency: Latency): Latency {
   if (typeof latency === 'function') return latency
   if (typeof latency === 'number') return checkedMs(option, latency)
   if (typeof latency !== 'object' || latency === null) {
-    throw new OptionsError(option, latency, 'milliseconds, a range or a function')
+    throw new OptionsError(option, latency, 'must be milliseconds, a range or a function')
   }
   checkedMs(`${option}.maxMs`, latency.maxMs, checkedMs(`${option}.minMs`, latency.minMs))
   return latency
@@ -38,5 +38,5 @@ export function latencyInWords(latency: Latency): string {
 
 function checkedMs(option: string, ms: number, atLeast = 0): number {
   if (typeof ms === 'number' && ms >= atLeast && ms < Number.POSITIVE_INFINITY) return ms
-  throw new OptionsError(option, ms, `finite, ${atLeast} ms or more`)
+  throw new OptionsError(option, ms, `must be a finite number, ${atLeast} ms or more`)
 }

@@ -188,11 +188,11 @@ function resolve(options: LinkOptions, base: Link): Link {
   checkLatency('reorderMs', link.reorderMs)
   for (const option of ['lossRatio', 'duplicateRatio', 'reorderRatio'] as const) {
     const ratio = link[option]
-    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError(option, ratio, 'from 0 to 1')
+    if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError(option, ratio, 'must be from 0 to 1')
   }
   const { maxPacketBytes } = link
   if (!Number.isInteger(maxPacketBytes) || maxPacketBytes < 1 || maxPacketBytes > MAX_UDP_BYTES)
-    throw new OptionsError('maxPacketBytes', maxPacketBytes, `a whole number from 1 to ${MAX_UDP_BYTES}`)
+    throw new OptionsError('maxPacketBytes', maxPacketBytes, `must be a whole number from 1 to ${MAX_UDP_BYTES}`)
   return link
 }
 

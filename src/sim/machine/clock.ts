@@ -51,7 +51,7 @@ export class HostClock {
    *  @throws OptionsError */
   set ratio(ratio: number) {
     if (!(ratio >= SLOWEST && ratio <= FASTEST))
-      throw new OptionsError('ratio', ratio, `from ${SLOWEST} to ${FASTEST}, 1 for an exact clock`)
+      throw new OptionsError('ratio', ratio, `must be from ${SLOWEST} to ${FASTEST}, where 1 is an exact clock`)
     this.#baseTime = this.now()
     this.#baseNow = this.#schedule.now
     this.#ratio = ratio

@@ -50,7 +50,7 @@ export class SimDisk implements Storage {
 
   /** Begins the fault `full`, with `roomBytes` of free space. This fault replaces the current one. */
   fill(roomBytes = 0): void {
-    if (!(roomBytes >= 0)) throw new OptionsError('roomBytes', roomBytes, '0 or more')
+    if (!(roomBytes >= 0)) throw new OptionsError('roomBytes', roomBytes, 'must be 0 or more')
     this.fault = 'full'
     this.roomBytes = roomBytes
   }
@@ -59,7 +59,7 @@ export class SimDisk implements Storage {
   erase(): void {
     this.fault = undefined
     this.#files.clear()
-    this.onChange?.('disk is lost, and an empty one in its place', true)
+    this.onChange?.('disk is replaced with an empty one', true)
   }
 
   content(path: string): Uint8Array | undefined {
@@ -91,7 +91,7 @@ export class SimDisk implements Storage {
   async readFile(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
     await this.#waitWhileStuck()
     const bytes = this.content(path)
-    if (bytes !== undefined && bytes.length > maxBytes) throw new Error(`${path} has more than ${maxBytes} bytes`)
+    if (bytes !== undefined && bytes.length > maxBytes) throw new Error(`${path} is larger than ${maxBytes} bytes`)
     return bytes && copyOf(bytes)
   }
 

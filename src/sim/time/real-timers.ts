@@ -43,5 +43,5 @@ function throwIfActive(): void {
   started = []
   for (const { timer } of active) clearTimeout(timer as NodeJS.Timeout)
   if (active[0] === undefined) return
-  throw new Error(`${active[0].name} follows real time: use the clock that the option \`service\` receives`)
+  throw new Error(`${active[0].name} uses real time: use the clock that's passed to \`service\``)
 }

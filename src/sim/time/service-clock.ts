@@ -58,6 +58,10 @@ export class ServiceClock implements Clock {
 
 function checkMs(ms: number, atLeast: number): number {
   if (!(ms >= atLeast && ms < Number.POSITIVE_INFINITY))
-    throw new OptionsError('ms', ms, atLeast > 0 ? 'finite, more than 0' : 'finite, 0 or more')
+    throw new OptionsError(
+      'ms',
+      ms,
+      atLeast > 0 ? 'must be a finite number above 0' : 'must be a finite number, 0 or more',
+    )
   return ms
 }

@@ -15,8 +15,8 @@ const BATCH_TURNS = 64
 /** Calls `turn` in one turn after another until it returns false. If it throws, rejects with that error. */
 export function takeTurns(turn: () => boolean): Promise<void> {
   if (IS_FAKE) {
-    const hint = 'install fake timers after importing it, or do not fake setImmediate'
-    return Promise.reject(new Error(`setImmediate was a fake when rollcall/sim was loaded: ${hint}`))
+    const hint = "install fake timers after importing it, or don't fake setImmediate"
+    return Promise.reject(new Error(`setImmediate was already faked when rollcall/sim was loaded: ${hint}`))
   }
   return new Promise((resolve, reject) => {
     let queued = 0

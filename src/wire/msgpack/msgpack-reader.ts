@@ -20,7 +20,7 @@ export class CutShort extends DecodeError {
   readonly missing: number
 
   constructor(missing: number) {
-    super('message cut short')
+    super('truncated message')
     this.missing = missing
   }
 }
@@ -308,9 +308,9 @@ function readText(bytes: Uint8Array, start: number, end: number): string {
     if (anyBits < 0x80) return shortAscii(bytes, start, end)
   }
   if (end - start > MAX_TEXT_BYTES)
-    throw new IllFormedText(`text of ${end - start} bytes, the limit is ${MAX_TEXT_BYTES}`)
+    throw new IllFormedText(`a string of ${end - start} bytes, the limit is ${MAX_TEXT_BYTES}`)
   const text = textOf(bytes.subarray(start, end))
-  if (text === undefined) throw new IllFormedText('text is not valid UTF-8')
+  if (text === undefined) throw new IllFormedText("a string isn't valid UTF-8")
   return text
 }
 

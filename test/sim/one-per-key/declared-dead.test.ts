@@ -118,7 +118,7 @@ describe('with `expectedMembers`', () => {
     await lab.cluster.run(70_000)
     await lab.finish(lab.leave('a'))
     assert.deepEqual(endsOn(lab, 'a'), new Set(['abort', 'close']))
-    assert.match(`${lab.warnings}`, /unsaved: this instance is cut off or has no quorum/)
+    assert.match(`${lab.warnings}`, /unsaved: this instance is partitioned or has lost quorum/)
     await lab.cluster.close()
   })
 

@@ -203,7 +203,7 @@ describe('what it costs', () => {
     await lab.finish(
       assert.rejects(lab.from('c').send(key, 'read', undefined, { timeoutMs: 25_000 }), { code: 'ERR_TIMEOUT' }),
     )
-    assert.match(`${lab.warnings}`, /c object-failed: .*can't open objects until a says which ones it has/)
+    assert.match(`${lab.warnings}`, /c object-failed: .*can't open objects until a reports which ones it holds/)
     await lab.cluster.close()
   })
 })

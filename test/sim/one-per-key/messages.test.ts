@@ -201,7 +201,7 @@ describe('arguments', () => {
   it('the application can neither set nor remove the tag of a kind', async () => {
     const cluster = new Membership()
     onePerKey(cluster, 'room', { open })
-    const reserved = { code: 'ERR_OPTIONS', message: /belong to onePerKey/ }
+    const reserved = { code: 'ERR_OPTIONS', message: /reserved for onePerKey/ }
     for (const value of [null, 'no']) await assert.rejects(cluster.setTags({ 'keys:room': value }), reserved)
     assert.throws(() => new Membership({ tags: { 'keys:chat': 'yes' } }), reserved)
     await cluster.close()

@@ -278,7 +278,7 @@ describe('`leave`', () => {
     await lab.add('a', ['k'])
     lab.save = never
     await lab.finish(lab.leave('a'))
-    assert.match(`${lab.warnings}`, /dropped "k" unsaved: leave\(\) ran out of time after 5000 ms/)
+    assert.match(`${lab.warnings}`, /dropped "k" unsaved: leave\(\) timed out after 5000 ms/)
     await lab.cluster.close()
   })
 
@@ -305,7 +305,7 @@ it('`close` drops all objects without `save`, fails their handlers, and warns', 
   await lab.finish(Promise.all([lab.cluster.member('a').close(), slow]))
   await lab.cluster.run(2000)
   assert.deepEqual([lab.stepsOf('k'), lab.from('a').size], [['open a', 'abort a', 'close a'], 0])
-  assert.match(`${lab.warnings}`, /objects-dropped: .* dropped "k" unsaved: this instance has closed/)
+  assert.match(`${lab.warnings}`, /objects-dropped: .* dropped "k" unsaved: this Membership was closed/)
   await lab.cluster.close()
 })
 

@@ -35,7 +35,7 @@ it('a message that a frozen member refuses when it wakes up is not handled after
   await lab.add('a', [key], 'late')
   lab.cluster.resume('c')
   await assert.rejects(lab.finish(early), {
-    message: /later messages went ahead while c didn't respond/,
+    message: /later messages were sent while c wasn't responding/,
     maybeHandled: false,
   })
   assert.deepEqual(await lab.read('a', [key]), [['late']])

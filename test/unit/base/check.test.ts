@@ -48,7 +48,7 @@ describe('base/check.ts', () => {
       code: 'ERR_OPTIONS',
       option: 'c',
       value: undefined,
-      message: 'there is no option "c" (known: a, b)',
+      message: 'unknown option "c" (known: a, b)',
     })
   })
 
@@ -62,7 +62,7 @@ describe('base/check.ts', () => {
       ['timeoutMs', ''], // two options contain it
       ['port', ''],
     ] as const) {
-      assert.throws(() => checkKeys({ [given]: 1 }, many), { message: `there is no option "${given}"${hint}` })
+      assert.throws(() => checkKeys({ [given]: 1 }, many), { message: `unknown option "${given}"${hint}` })
     }
   })
 

@@ -15,9 +15,9 @@ function warningOf(pauseMs: number, used: number): string | undefined {
 }
 
 it('a process whose pauses take more time than it uses CPU gets too little CPU', () => {
-  assert.match(warningOf(50, 0.05) ?? '', /used only 5 % of a core\. Probably its CPU limit/)
-  assert.match(warningOf(50, 0.24) ?? '', /used only 24 % of a core\. Probably its CPU limit/)
-  assert.match(warningOf(50, 0.26) ?? '', /up to 50 ms each time: look for long computations/)
+  assert.match(warningOf(50, 0.05) ?? '', /used only 5% of a core\. Check for CPU throttling/)
+  assert.match(warningOf(50, 0.24) ?? '', /used only 24% of a core\. Check for CPU throttling/)
+  assert.match(warningOf(50, 0.26) ?? '', /up to 50 ms at a time\. Look for CPU-heavy synchronous code/)
   assert.equal(warningOf(20, 0.15), undefined, 'it has a few long computations')
   assert.equal(warningOf(6, 0.01), undefined, 'short delays are normal')
   assert.equal(warningOf(3000, 0), undefined, 'the machine has slept')

@@ -74,7 +74,10 @@ describe('sim/simulation', () => {
       const before = simulation.now
       await assert.rejects(wait(), (error: Error) => {
         assert.ok(error instanceof TimeoutError)
-        assert.match(error.message, /not within 250 virtual ms: the gate is open \(seed 99, at \d+\.000 ms\)/)
+        assert.match(
+          error.message,
+          /timed out after 250 virtual ms waiting for: the gate is open \(seed 99, at \d+\.000 ms\)/,
+        )
         return true
       })
       assert.equal(simulation.now, before + 250)

@@ -12,7 +12,7 @@ function isBindError(protocol: string, key: string, code: string) {
   return (error: unknown): boolean => {
     assert.ok(error instanceof TransportError)
     assert.equal(error.code, 'ERR_TRANSPORT')
-    assert.ok(error.message.startsWith(`cannot bind ${protocol} ${key}: ${code}`), error.message)
+    assert.ok(error.message.startsWith(`can't bind ${protocol} ${key}: ${code}`), error.message)
     return true
   }
 }

@@ -142,10 +142,7 @@ describe('membership.keyring', () => {
       ],
     })
     const { message, result } = await errorOf(keys.list())
-    assert.match(
-      message,
-      /^2\/3 nodes reported failure: m-2: the response is a join message, m-3: the response cannot be read: /,
-    )
+    assert.match(message, /^2\/3 nodes reported failure: m-2: unexpected response: join, m-3: malformed response: /)
     assert.deepEqual([...result.primaryKeys.values()], [1])
   })
 
@@ -178,7 +175,10 @@ describe('keys.use', () => {
     ] as const) {
       const { keys, requests } = setUp({ list })
       const { message } = await errorOf(keys.use(K2))
-      assert.ok(message.startsWith('1/3 nodes do not have the key, or do not say so: m-2; nothing is changed'), message)
+      assert.ok(
+        message.startsWith("1/3 members don't have the secret key, or didn't confirm it: m-2; nothing was changed"),
+        message,
+      )
       assert.deepEqual(requests, new Array(rounds).fill('list  0'))
     }
   })

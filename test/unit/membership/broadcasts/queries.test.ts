@@ -227,7 +227,7 @@ describe('queries', () => {
     assert.throws(
       () => queries.send('_serf_ping', undefined, {}),
       (error) => error instanceof OptionsError && error.option === 'ack',
-      'members only ack it',
+      'members ack it',
     )
     queries.send('_serf_ping', undefined, { ack: true })
     assert.equal(requests.length, 1)

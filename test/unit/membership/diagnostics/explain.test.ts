@@ -29,7 +29,7 @@ describe('explain', () => {
       explained.text,
       [
         'm2 is alive; history recorded by us:',
-        '12.000 s ago  pinged: no ack within 500 ms',
+        '12.000 s ago  no ack to a direct ping within 500 ms',
         ' 0.500 s ago  it refuted the suspicion (incarnation 3)',
       ].join('\n'),
     )
@@ -47,40 +47,46 @@ describe('explain', () => {
 
   const receivedFrom = '10.0.0.3:7946'
   const cases: [string, HistoryEvent][] = [
-    ['it became known by gossip from 10.0.0.3:7946', { kind: 'added', how: 'gossip', receivedFrom }],
-    ['it became known by a full state sync from 10.0.0.3:7946', { kind: 'added', how: 'push-pull', receivedFrom }],
-    ['it became known when this member contacted 10.0.0.3:7946', { kind: 'added', how: 'contacted', receivedFrom }],
-    ['pinged: no ack within 500 ms; local health 2', { kind: 'no-ack', timeoutMs: 500, health: 2 }],
-    ['the network reported that it cannot be reached', { kind: 'unreachable' }],
-    ['the ping could not be sent from this machine', { kind: 'send-failed' }],
+    ['discovered through gossip from 10.0.0.3:7946', { kind: 'added', how: 'gossip', receivedFrom }],
     [
-      'pinged through m3, m4, m5 and over TCP',
+      'discovered through a push/pull (full state sync) from 10.0.0.3:7946',
+      { kind: 'added', how: 'push-pull', receivedFrom },
+    ],
+    ['discovered when this member contacted 10.0.0.3:7946', { kind: 'added', how: 'contacted', receivedFrom }],
+    [
+      'no ack to a direct ping within 500 ms; local health score 2 (0 is best)',
+      { kind: 'no-ack', timeoutMs: 500, health: 2 },
+    ],
+    ['the network reported it as unreachable', { kind: 'unreachable' }],
+    ["this machine couldn't send the ping", { kind: 'send-failed' }],
+    [
+      'retried the ping indirectly through m3, m4, m5 and over TCP',
       { kind: 'indirect-ping-sent', helpers: ['m3', 'm4', 'm5'], overTcp: true },
     ],
-    ['pinged through m3', { kind: 'indirect-ping-sent', helpers: ['m3'], overTcp: false }],
-    ['no other member can ping it', { kind: 'indirect-ping-sent', helpers: [], overTcp: false }],
-    ['pinged over TCP', { kind: 'indirect-ping-sent', helpers: [], overTcp: true }],
-    ['m3 got no ack either', { kind: 'nack-received', helper: 'm3' }],
+    ['retried the ping indirectly through m3', { kind: 'indirect-ping-sent', helpers: ['m3'], overTcp: false }],
+    ['no helper was available for an indirect ping', { kind: 'indirect-ping-sent', helpers: [], overTcp: false }],
+    ['retried the ping over TCP', { kind: 'indirect-ping-sent', helpers: [], overTcp: true }],
+    ['helper m3 got no ack either', { kind: 'nack-received', helper: 'm3' }],
     ['ack over TCP', { kind: 'tcp-ack-received' }],
-    ['the ping over TCP failed: refused', { kind: 'tcp-ping-failed', error: 'refused' }],
+    ['TCP ping failed: refused', { kind: 'tcp-ping-failed', error: 'refused' }],
     ['ack after 0.600 s', { kind: 'ack-received', afterMs: 600, how: 'directly' }],
     ['ack after 0.600 s, through m3', { kind: 'ack-received', afterMs: 600, how: 'through-helper', helper: 'm3' }],
     ['ack after 1.000 s, over TCP only', { kind: 'ack-received', afterMs: 1000, how: 'over-tcp' }],
     [
-      'the probe failed; 2 of 3 helpers reported in time that they got no ack; local health 1',
+      'the probe failed; 2 of 3 helpers reported back without an ack; local health score 1 (0 is best)',
       { kind: 'probe-failed', nacks: 2, nacksWanted: 3, health: 1 },
     ],
     ['the probe failed', { kind: 'probe-failed', nacks: 0, nacksWanted: 0, health: 0 }],
     [
-      'us suspects it (incarnation 1): dead in 24.000 s unless it refutes, sooner if 2 more members confirm',
+      'us suspected it (incarnation 1): will be declared dead in 24.000 s unless it refutes, sooner if 2 more members confirm',
       { kind: 'suspected', by: 'us', incarnation: 1, endsInMs: 24_000, confirmationsWanted: 2 },
     ],
     [
-      'm3 suspects it (incarnation 1): dead in 4.000 s unless it refutes',
+      'm3 suspected it (incarnation 1): will be declared dead in 4.000 s unless it refutes',
       { kind: 'suspected', by: 'm3', incarnation: 1, endsInMs: 4000, confirmationsWanted: 0 },
     ],
     [
-      'us suspects it (incarnation 1), received from 10.0.0.4:7946: dead in 9.000 s unless it refutes, sooner if 1 more member confirms',
+      'us suspected it (incarnation 1), received from 10.0.0.4:7946: will be declared dead in 9.000 s unless it refutes, sooner if 1 more member confirms',
       {
         kind: 'suspected',
         by: 'us',
@@ -91,19 +97,19 @@ describe('explain', () => {
       },
     ],
     [
-      'm4 confirms the suspicion: dead in 3.000 s unless it refutes',
+      'm4 confirmed the suspicion: will be declared dead in 3.000 s unless it refutes',
       { kind: 'confirmed', by: 'm4', confirmations: 1, endsInMs: 3000 },
     ],
     [
-      'us confirms the suspicion: dead in 3.000 s unless it refutes',
+      'us confirmed the suspicion: will be declared dead in 3.000 s unless it refutes',
       { kind: 'confirmed', by: 'us', confirmations: 2, endsInMs: 3000 },
     ],
     [
-      'us confirms the suspicion, received from 10.0.0.66:7946: dead in 3.000 s unless it refutes',
+      'us confirmed the suspicion, received from 10.0.0.66:7946: will be declared dead in 3.000 s unless it refutes',
       { kind: 'confirmed', by: 'us', confirmations: 2, endsInMs: 3000, receivedFrom: '10.0.0.66:7946' },
     ],
     [
-      'a member without a name confirms the suspicion: dead in 3.000 s unless it refutes',
+      'an unnamed member confirmed the suspicion: will be declared dead in 3.000 s unless it refutes',
       { kind: 'confirmed', by: '', confirmations: 2, endsInMs: 3000 },
     ],
     ['it refuted the suspicion (incarnation 2)', { kind: 'refuted', incarnation: 2 }],
@@ -112,29 +118,35 @@ describe('explain', () => {
       'us declared it dead (incarnation 2), received from 10.0.0.66:7946',
       { kind: 'dead', by: 'us', incarnation: 2, receivedFrom: '10.0.0.66:7946' },
     ],
-    ['a member without a name declared it dead (incarnation 2)', { kind: 'dead', by: '', incarnation: 2 }],
+    ['an unnamed member declared it dead (incarnation 2)', { kind: 'dead', by: '', incarnation: 2 }],
     ['m3 declared it dead (incarnation 2)', { kind: 'dead', by: 'm3', incarnation: 2 }],
-    ['it left', { kind: 'left', incarnation: 2 }],
+    ['it left the cluster', { kind: 'left', incarnation: 2 }],
     [
       'it is alive again at 10.0.0.2:7946 (incarnation 3)',
       { kind: 'rejoined', incarnation: 3, address: '10.0.0.2:7946' },
     ],
-    ['its leave was announced (Lamport time 7)', { kind: 'leave-announced', lamportTime: 7 }],
-    ['it was removed from the list', { kind: 'removed' }],
+    ['it started leaving (Lamport time 7)', { kind: 'leave-announced', lamportTime: 7 }],
+    ['it was removed from the member list', { kind: 'removed' }],
     [
       'm3 reported this member as suspect (incarnation 1)',
       { kind: 'suspected-self', by: 'm3', of: 'suspect', incarnation: 1 },
     ],
     [
-      'a member without a name reported this member as dead (incarnation 1)',
+      'an unnamed member reported this member as dead (incarnation 1)',
       { kind: 'suspected-self', by: '', of: 'dead', incarnation: 1 },
     ],
     [
-      'm3 reported outdated data of this member (incarnation 1)',
+      'm3 gossiped stale data about this member (incarnation 1)',
       { kind: 'suspected-self', by: 'm3', of: 'alive', incarnation: 1 },
     ],
-    ['refuted (incarnation 2); local health 1', { kind: 'refutation-sent', incarnation: 2, health: 1 }],
-    ['this process was blocked for 4.200 s; local health 1', { kind: 'paused', lengthMs: 4200, health: 1 }],
+    [
+      'this member refuted that (incarnation 2); local health score 1 (0 is best)',
+      { kind: 'refutation-sent', incarnation: 2, health: 1 },
+    ],
+    [
+      'this process was paused for at least 4.200 s; local health score 1 (0 is best)',
+      { kind: 'paused', lengthMs: 4200, health: 1 },
+    ],
   ]
   for (const [expected, event] of cases) {
     it(`says: ${expected}`, () => {

@@ -157,7 +157,7 @@ describe('the name of an event', () => {
       assert.throws(() => emitter.addListener(name as never, () => {}), expected)
       assert.throws(
         () => emitter.once(name as never, () => {}),
-        (error: Error) => error.message.startsWith(`there is no event "${name}"${hint}`),
+        (error: Error) => error.message.startsWith(`unknown event "${name}"${hint}`),
       )
     }
   })

@@ -100,7 +100,7 @@ describe('startMember', () => {
       await assert.rejects(
         start(),
         (error: unknown) =>
-          error instanceof StorageError && error.path === file && /has not answered for 30 sec/.test(error.message),
+          error instanceof StorageError && error.path === file && /didn't respond within 30 sec/.test(error.message),
       )
       assert.equal(simulation.now - from, 30_000)
       assert.equal(host.leftovers, '')
@@ -155,7 +155,7 @@ describe('the keyring at the start', () => {
   })
 
   it('is an error if there is neither a file nor the option', async () => {
-    assert.match(await problem(openKeyring(new SimDisk(), PATH, undefined)), /there is no keyring/)
+    assert.match(await problem(openKeyring(new SimDisk(), PATH, undefined)), /the keyring file doesn't exist/)
   })
 
   it('is an error that shows no key if the file is invalid', async () => {
@@ -163,15 +163,15 @@ describe('the keyring at the start', () => {
     disk.put(PATH, utf8('["c2VjcmV0LXNlY3JldC1zZWM="'))
     assert.equal(
       await problem(openKeyring(disk, PATH, new Keyring([key(1)]))),
-      `${PATH}: the keyring is invalid: it is not valid JSON`,
+      `${PATH}: invalid keyring file: it isn't valid JSON`,
     )
     disk.put(PATH, new Uint8Array(200_000))
-    assert.match(await problem(openKeyring(disk, PATH, undefined)), /cannot be read: .*more than/)
+    assert.match(await problem(openKeyring(disk, PATH, undefined)), /can't read the keyring file: .*larger than/)
   })
 
   it('is an error if the file cannot be created', async () => {
     const disk = new SimDisk()
     disk.fault = 'read-only'
-    assert.match(await problem(openKeyring(disk, PATH, new Keyring([key(1)]))), /the keyring cannot be created: /)
+    assert.match(await problem(openKeyring(disk, PATH, new Keyring([key(1)]))), /can't create the keyring file: /)
   })
 })

@@ -34,14 +34,14 @@ describe('a keyring file', () => {
 
   const SECRET = 'c2VjcmV0LXNlY3JldC1zZWM='
   for (const [what, text, problem] of [
-    ['nothing', '', /not valid JSON/],
-    ['an incomplete list', `["${SECRET}", "${SECRET}`, /not valid JSON/],
-    ['an object', `{"keys": ["${SECRET}"]}`, /not a list of base64 keys/],
-    ['null', 'null', /not a list of base64 keys/],
+    ['nothing', '', /isn't valid JSON/],
+    ['an incomplete list', `["${SECRET}", "${SECRET}`, /isn't valid JSON/],
+    ['an object', `{"keys": ["${SECRET}"]}`, /isn't an array of base64 keys/],
+    ['null', 'null', /isn't an array of base64 keys/],
     ['an empty list', '[]', /no keys/],
-    ['numbers', '[1, 2]', /not a list of base64 keys/],
-    ['invalid base64', `["${SECRET}!"]`, /the key at 0: a key is standard base64/],
-    ['a key of the wrong size', `["AQEBAQEBAQEBAQEBAQEBAQ==", "${SECRET}"]`, /the key at 1: key size must be/],
+    ['numbers', '[1, 2]', /isn't an array of base64 keys/],
+    ['invalid base64', `["${SECRET}!"]`, /entry 0: must be standard base64/],
+    ['a key of the wrong size', `["AQEBAQEBAQEBAQEBAQEBAQ==", "${SECRET}"]`, /entry 1: key size must be/],
   ] as const) {
     it(`with ${what} causes an error that does not contain a key`, () => {
       assert.throws(

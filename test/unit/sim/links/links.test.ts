@@ -141,14 +141,14 @@ describe('sim/links', () => {
 
   it('rejects invalid numbers with an error that has the option', () => {
     const wrong: readonly [LinkOptions, RegExp][] = [
-      [{ lossRatio: 1.1 }, /lossRatio is 1.1: from 0 to 1/],
+      [{ lossRatio: 1.1 }, /lossRatio is 1.1: must be from 0 to 1/],
       [{ lossRatio: Number.NaN }, /lossRatio/],
-      [{ duplicateRatio: -0.1 }, /duplicateRatio is -0.1: from 0 to 1/],
-      [{ reorderRatio: 2 }, /reorderRatio is 2: from 0 to 1/],
-      [{ reorderMs: -1 }, /reorderMs is -1: finite, 0 ms or more/],
+      [{ duplicateRatio: -0.1 }, /duplicateRatio is -0.1: must be from 0 to 1/],
+      [{ reorderRatio: 2 }, /reorderRatio is 2: must be from 0 to 1/],
+      [{ reorderMs: -1 }, /reorderMs is -1: must be a finite number, 0 ms or more/],
       [{ latencyMs: -1 }, /latencyMs/],
       [{ latencyMs: Infinity }, /latencyMs/],
-      [{ maxPacketBytes: 0 }, /maxPacketBytes is 0: a whole number from 1 to 65507/],
+      [{ maxPacketBytes: 0 }, /maxPacketBytes is 0: must be a whole number from 1 to 65507/],
       [{ maxPacketBytes: 1.5 }, /maxPacketBytes/],
       [{ maxPacketBytes: 65_508 }, /maxPacketBytes/],
     ]

@@ -64,7 +64,7 @@ describe('sim/machine/disk.ts', () => {
       'disk fails to sync !',
       'disk is stuck !',
       'disk works again',
-      'disk is lost, and an empty one in its place !',
+      'disk is replaced with an empty one !',
     ])
   })
 

@@ -62,7 +62,7 @@ describe('sim/network packets', () => {
     a.transport.send(new Uint8Array(65_508), b.address)
     assert.deepEqual(a.log, [])
     await simulation.run(100)
-    assert.deepEqual(a.log, ['0 failed 10.0.0.2:7946 false: a packet of 65508 bytes is too long for UDP'])
+    assert.deepEqual(a.log, ['0 failed 10.0.0.2:7946 false: a packet of 65508 bytes is too large for UDP'])
     assert.equal(simulation.network.traffic.sent.packets, 0)
   })
 
@@ -182,7 +182,7 @@ describe('sim/network bind', () => {
 
   it('bind rejects an address of another machine', async () => {
     const { a, b } = await pair()
-    await assert.rejects(a.host.bind(new Address(b.address.ip, 1), silent), /does not have this address/)
+    await assert.rejects(a.host.bind(new Address(b.address.ip, 1), silent), /doesn't have this address/)
   })
 
   it('bind uses the address of the machine if a wildcard is bound', async () => {

@@ -65,7 +65,7 @@ describe('sim/streams', () => {
     a.host.kill()
     b.accepted[0]?.write(utf8('answer'))
     await simulation.run(1_000)
-    assert.deepEqual(b.log.slice(1), ['30 stream ended', '110 stream closed: 10.0.0.1:49152 reset the stream'])
+    assert.deepEqual(b.log.slice(1), ['30 stream ended', '110 stream closed: 10.0.0.1:49152 reset the connection'])
     assert.equal(simulation.network.traffic.streams.reset, 1)
   })
 
@@ -94,7 +94,7 @@ describe('sim/streams', () => {
     await simulation.run(120_000)
     assert.deepEqual(a.log, [])
     await simulation.run(60_000)
-    assert.deepEqual(a.log, ['127000 mine closed: 10.0.0.9:7946 does not answer'])
+    assert.deepEqual(a.log, ["127000 mine closed: 10.0.0.9:7946 isn't responding"])
   })
 
   it('streams to a machine that is unplugged while they open are not refused', async () => {
@@ -104,7 +104,7 @@ describe('sim/streams', () => {
     b.host.machine.isUp = false
     b.host.kill()
     await simulation.run(180_000)
-    assert.deepEqual(a.log, ['127010 mine closed: 10.0.0.2:7946 does not answer'])
+    assert.deepEqual(a.log, ["127010 mine closed: 10.0.0.2:7946 isn't responding"])
   })
 
   it('streams open and close if the accepting side rejects them', async () => {
@@ -204,7 +204,7 @@ describe('sim/streams', () => {
     await simulation.run(600_000)
     assert.deepEqual(a.log, ['20 mine opened'])
     await simulation.run(600_000)
-    assert.match(a.log.join(), /mine closed: 10\.0\.0\.2:7946 does not answer any more$/)
+    assert.match(a.log.join(), /mine closed: 10\.0\.0\.2:7946 stopped responding$/)
   })
 
   it('streams are not affected by duplicates, reordering and the size limit', async () => {
@@ -227,7 +227,7 @@ describe('sim/streams', () => {
     stream.write(utf8('undelivered'))
     await simulation.run(2 * 3_600_000)
     const [at, ...what] = (a.log.at(-1) as string).split(' ')
-    assert.equal(what.join(' '), 'mine closed: 10.0.0.2:7946 does not answer any more')
+    assert.equal(what.join(' '), 'mine closed: 10.0.0.2:7946 stopped responding')
     assert.ok(Number(at) === 50 + 924_600, `after ${at} ms`)
     assert.equal(a.host.machine.traffic.effects.resent, 17)
     assert.deepEqual(b.log, ['30 accepted'])

@@ -63,7 +63,7 @@ describe('sim/time/idle.ts', () => {
       [() => Promise.all([cluster.run(1), member.setTags({ role: 'web' })]), finish('setTags(...)')],
       [() => member.leave(), finish('leave(...)')],
     ]
-    const reason = 'virtual time passes only while a method of the cluster is awaited: write await'
+    const reason = 'virtual time only advances while you await a cluster method: write await'
     for (const [wait, code] of cases) {
       await assert.rejects(wait, ({ name, message }: Error) => {
         assert.deepEqual([name, message.split(' (seed')[0]], ['SimulationError', `${reason} ${code}`])

@@ -82,6 +82,6 @@ describe('sim/service-clock', () => {
   it('rejects invalid times', () => {
     const { clock } = fixture()
     assert.throws(() => clock.after(-1, () => {}), { code: 'ERR_OPTIONS', option: 'ms' })
-    assert.throws(() => clock.every(0, () => {}), /more than 0/)
+    assert.throws(() => clock.every(0, () => {}), /above 0/)
   })
 })

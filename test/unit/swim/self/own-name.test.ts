@@ -41,8 +41,8 @@ describe('another process with the name of this member', () => {
       assert.deepEqual(made.delegate.take(), ['conflict m1 10.0.0.77:7946'], word)
       assert.deepEqual(made.delegate.codes(), ['name-rejected'])
       const { message = '' } = made.delegate.warnings[0] ?? {}
-      const conflict = `10.0.0.2:50000 knows "m1" as 10.0.0.77:7946 (${word})`
-      assert.ok(message.startsWith(`name conflict: ${conflict} and does not list this member yet.`), message)
+      const conflict = `10.0.0.2:50000 lists "m1" at 10.0.0.77:7946 (${word})`
+      assert.ok(message.startsWith(`name conflict: ${conflict}, so it hasn't accepted this member yet.`), message)
     }
   })
 
