@@ -8,6 +8,7 @@ import type { Redirect } from './router.ts'
 /** How many rounds are remembered. Refused ones stay until they're pushed out, since more of them may be on the way. */
 const MAX_ROUNDS = 50_000
 
+/** The handlers for `send`, by message name. Each receives the object and the payload, and returns the response. */
 export type MessageHandlers<Item> = Readonly<Record<string, (item: Item, payload: never) => unknown>>
 
 export type Message =

@@ -13,7 +13,9 @@ import { TimeoutError } from '../../base/errors.ts'
 import type { ExtensionPoints } from '../../membership/extensions.ts'
 import type { Use } from '../objects.ts'
 
+/** A request from `node:http`, `node:http2` or Express. */
 export type NodeRequest = IncomingMessage | Http2ServerRequest
+/** A response from `node:http`, `node:http2` or Express. */
 export type NodeResponse = ServerResponse | Http2ServerResponse
 export type HeaderList = [name: string, value: string][]
 
