@@ -3,7 +3,7 @@
 // unrelated numbers. An observer can predict these numbers. A real member therefore gets its random numbers from its
 // host (membership/start/host-random.ts).
 
-/** A random number generator. Two generators with the same seed return the same numbers. */
+/** A seeded pseudorandom number generator: the same seed gives the same sequence. Not cryptographically secure. */
 export class Random {
   #a: number
   #b: number
@@ -39,17 +39,18 @@ export class Random {
     return scrambled
   }
 
-  /** Returns a number in [0, 1) with 32 random bits. */
+  /** Returns a number from 0 up to but not including 1, like `Math.random()`, with 32 random bits. */
   fraction(): number {
     return this.uint32() / 0x1_0000_0000
   }
 
-  /** Returns an integer in [0, bound). The bias is below bound / 2^32. @param bound at least 1 */
+  /** Returns an integer from 0 up to but not including `bound`. The bias is less than `bound / 2^32`.
+   *  @param bound at least 1 */
   below(bound: number): number {
     return Math.floor(this.fraction() * bound)
   }
 
-  /** Shuffles the array in place (Fisher-Yates). */
+  /** Shuffles an array in place (Fisher-Yates), and returns it. */
   shuffle<Item>(items: Item[]): Item[] {
     for (let last = items.length - 1; last > 0; last--) {
       const other = this.below(last + 1)

@@ -3,13 +3,16 @@
 import { OptionsError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 
-/** A random latency, evenly distributed between two values. */
+/** A random latency, uniformly distributed between two bounds. */
 export interface UniformLatency {
+  /** The lower bound, in milliseconds. */
   readonly minMs: number
+  /** The upper bound, in milliseconds. */
   readonly maxMs: number
 }
 
-/** Milliseconds in one direction: fixed, evenly distributed, or computed by a function. */
+/** A one-way latency in milliseconds: a fixed number, a uniform range, or a function that draws from your own
+ *  distribution, such as `(random) => 5 - 40 * Math.log(1 - random.fraction())`. */
 export type Latency = number | UniformLatency | ((random: Random) => number)
 
 export function drawLatency(latency: Latency, random: Random): number {

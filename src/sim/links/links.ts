@@ -7,45 +7,52 @@ import { OptionsError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { checkLatency, drawLatency, type Latency, latencyInWords } from './latency-option.ts'
 
-/** The properties of a link in one direction. */
+/** The properties of a simulated network link, in one direction. */
 export interface LinkOptions {
-  /** Default: 0.2 to 1 ms. Each packet has its own latency and can overtake others. Streams stay in order. */
+  /** The one-way latency. It's drawn for each packet, so packets can overtake each other, but TCP data stays in order.
+   *  Default: 0.2 to 1 ms. */
   readonly latencyMs?: Latency
-  /** Share of packets that are lost, 0 to 1. Default 0. In a stream, a loss only delays the data, because TCP
-   *  retransmits it. */
+  /** The packet loss rate, from 0 to 1. On a TCP connection, loss only delays the data, because it's retransmitted.
+   *  Default: 0. */
   readonly lossRatio?: number
-  /** Share of packets that arrive twice, 0 to 1. Default 0. Each copy has its own latency. */
+  /** The fraction of packets that arrive twice, from 0 to 1. Each copy has its own latency. Default: 0. */
   readonly duplicateRatio?: number
-  /** Share of packets that are delayed by `reorderMs`, 0 to 1. Later packets can then overtake them. Default 0. */
+  /** The fraction of packets that are held back by `reorderMs`, so that later ones overtake them. From 0 to 1. Default:
+   *  0. */
   readonly reorderRatio?: number
-  /** The additional latency of the packets that `reorderRatio` selects. Default 10 ms. */
+  /** The extra latency of a reordered packet. Default: 10 ms. */
   readonly reorderMs?: Latency
-  /** The maximum size of a packet. Larger packets are lost, as in networks that drop fragments. 1 to 65,507; the
-   *  default is 65,507, the limit of UDP. */
+  /** The largest packet that gets through, from 1 to 65,507 bytes. Use it to simulate a low MTU on a network that drops
+   *  fragments. Default: 65,507, the UDP limit. */
   readonly maxPacketBytes?: number
 }
 
-/** A packet or a piece of a TCP stream that is being sent. */
+/** A UDP packet or a chunk of TCP data, as a `Rule` sees it. */
 export interface Transmission {
+  /** The name of the sender. */
   readonly from: string
+  /** The name of the recipient. */
   readonly to: string
+  /** `packet` for UDP, `stream` for TCP. */
   readonly carries: 'packet' | 'stream'
+  /** The size in bytes. */
   readonly bytes: number
 }
 
-/** The decision of a rule. If one of several rules returns `drop`, the transmission is dropped. Delays are added to the
- *  latency of the link. */
+/** What a `Rule` does with a transmission: let it through, drop it, or delay it on top of the link's latency. With
+ *  several rules, any `drop` wins. */
 export type LinkDecision = 'pass' | 'drop' | { readonly delayMs: number }
 
-/** Decides whether a transmission between two machines is dropped or delayed. For random decisions, the rule must use
- *  `random`, so that a run can be replayed. */
+/** A custom network fault that can drop or delay each transmission. Add it with
+ *  `cluster.simulation.network.links.addRule`. Use `random` rather than `Math.random`, so that the run stays
+ *  reproducible. */
 export type Rule = (transmission: Transmission, random: Random) => LinkDecision
 
-/** Why a link drops a transmission: the link is cut, a rule has returned `drop`, the data was lost at random, or the
- *  packet is too large. */
+/** Why a link drops a transmission: it's cut, a rule returned `drop`, random loss, or the packet is too large.
+ *  @inline */
 export type LinkDrop = 'cut' | 'rule' | 'loss' | 'too-big'
 
-/** `all` cuts UDP and TCP, `packets` only UDP. */
+/** What a cut blocks: `all` is UDP and TCP, and `packets` is only UDP. */
 export type CutKind = 'all' | 'packets'
 
 /** The largest payload of a UDP packet. */
@@ -65,7 +72,8 @@ const LAN: Link = {
 
 export const LINK_OPTIONS: readonly (keyof LinkOptions)[] = Object.keys(LAN) as (keyof LinkOptions)[]
 
-/** All links of a network. A machine always reaches itself. */
+/** The links of the simulated network, available as `cluster.simulation.network.links`. A machine can always reach
+ *  itself. */
 export class Links {
   readonly #random: Random
   #default: Link
@@ -73,13 +81,15 @@ export class Links {
   readonly #cuts = new Map<string, Map<string, CutKind>>()
   readonly #rules = new Set<Rule>()
 
+  /** @internal */
   constructor(random: Random, options: LinkOptions = {}) {
     this.#random = random
     this.#default = resolve(options, LAN)
   }
 
   /** Sets properties of all links for which `set` was not called. Properties that are not given stay as they are.
-   *  @throws OptionsError */
+   *  @throws OptionsError
+   *  @internal */
   setDefault(options: LinkOptions): void {
     checkFields(options)
     this.#default = resolve(options, this.#default)
@@ -87,21 +97,21 @@ export class Links {
 
   /** Sets properties of the link from one machine to another, in this direction only. Properties that are not given
    *  stay as they are.
-   *  @throws OptionsError */
+   *  @throws OptionsError
+   *  @internal */
   set(from: string, to: string, options: LinkOptions): void {
     checkFields(options)
     put(this.#ownOptions, from, to, resolve(options, this.#linkBetween(from, to)))
   }
 
-  /** Cuts the link from one machine to another, in this direction only. */
+  /** Cuts the link from one machine to another, in this direction only.
+   *  @internal */
   cut(from: string, to: string, kind: CutKind = 'all'): void {
     put(this.#cuts, from, to, kind)
   }
 
-  /** Ends cuts.
-   *  - Without names: all cuts.
-   *  - With one name: all cuts from and to that machine.
-   *  - With two names: the cut in this direction. */
+  /** Restores all cut links, all links from and to one machine, or the link between two machines in this direction.
+   *  @internal */
   heal(from?: string, to?: string): void {
     if (from === undefined) {
       this.#cuts.clear()
@@ -113,18 +123,19 @@ export class Links {
     }
   }
 
-  /** Returns true if TCP works between two machines. TCP needs both directions. */
+  /** Returns true if TCP works between two machines, which takes both directions. */
   isConnected(one: string, other: string): boolean {
     return this.#cuts.get(one)?.get(other) !== 'all' && this.#cuts.get(other)?.get(one) !== 'all'
   }
 
-  /** Adds a rule. Returns a function that removes it. Rules are called in the order in which they were added. */
+  /** Adds a custom network fault, and returns a function that removes it. Rules run in the order you added them. */
   addRule(rule: Rule): () => void {
     this.#rules.add(rule)
     return () => this.#rules.delete(rule)
   }
 
-  /** Returns the latency of a transmission in milliseconds, or why it is dropped. */
+  /** Returns the latency of a transmission in milliseconds, or why it is dropped.
+   *  @internal */
   latencyOrDrop(from: string, to: string, carries: Transmission['carries'], bytes: number): number | LinkDrop {
     if (from === to) return LOOPBACK_MS
     if (this.#cuts.size > 0) {
@@ -145,14 +156,16 @@ export class Links {
     return link.lossRatio > 0 && this.#random.fraction() < link.lossRatio ? 'loss' : ms
   }
 
-  /** Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered. */
+  /** Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered.
+   *  @internal */
   reorderDelay(from: string, to: string): number {
     const { reorderRatio, reorderMs } = this.#linkBetween(from, to)
     const isReordered = from !== to && reorderRatio > 0 && this.#random.fraction() < reorderRatio
     return isReordered ? drawLatency(reorderMs, this.#random) : 0
   }
 
-  /** Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated. */
+  /** Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated.
+   *  @internal */
   duplicateLatency(from: string, to: string): number | undefined {
     const { duplicateRatio, latencyMs } = this.#linkBetween(from, to)
     const isDuplicated = from !== to && duplicateRatio > 0 && this.#random.fraction() < duplicateRatio

@@ -1,11 +1,14 @@
 // Counts the packets and streams of a network, and defines the observer that writes them to the transcript.
 import type { LinkDrop } from './links.ts'
 
-/** Counters since the beginning, of a whole network or of one machine. A packet is counted as sent at the sender, and
- *  as delivered at the receiver. A lost packet is counted at the machine that dropped it. */
+/** Traffic counters since the simulation began, for the whole network or one machine. A packet counts as sent at its
+ *  sender, as delivered at its recipient, and as dropped at the machine that dropped it. */
 export class Traffic {
+  /** UDP packets sent. */
   readonly sent: PacketCount = { packets: 0, bytes: 0 }
+  /** UDP packets delivered. */
   readonly delivered: PacketCount = { packets: 0, bytes: 0 }
+  /** UDP packets dropped, by reason. */
   readonly dropped: Record<PacketDrop, PacketCount> = {
     cut: { packets: 0, bytes: 0 },
     rule: { packets: 0, bytes: 0 },
@@ -16,43 +19,49 @@ export class Traffic {
     'no-listener': { packets: 0, bytes: 0 },
     'buffer-full': { packets: 0, bytes: 0 },
   }
-  /** How often faults have taken effect, apart from dropped packets. The first four are counted at the sender, the
-   *  others at the receiver. */
+  /** How often faults had an effect other than dropping a packet. The first four are counted at the sender, and the
+   *  rest at the recipient. */
   readonly effects = {
+    /** Packets that were duplicated. */
     duplicated: 0,
     /** Packets that were delayed by `reorderMs`. */
     reordered: 0,
-    /** Packets to a closed port, if the sender was notified by ICMP. */
+    /** Packets to a closed port that were reported back to the sender by ICMP. */
     refused: 0,
-    /** Pieces of TCP streams that were lost and retransmitted. */
+    /** TCP chunks that were lost and retransmitted. */
     resent: 0,
-    /** Packets and pieces of streams that waited for the end of a pause. */
+    /** Packets and TCP chunks that waited for a paused process. */
     held: 0,
-    /** Packets and pieces of streams that were delayed by `lag`. */
+    /** Packets and TCP chunks that were delayed by `lag`. */
     lagged: 0,
-    /** Packets and pieces of streams that a slow process has handled. */
+    /** Packets and TCP chunks that were handled by a `slow` process. */
     slowed: 0,
     /** Timers that ran late because the process was paused or slow. */
     late: 0,
-    /** Timers that ran early or late because the clock drifts. */
+    /** Timers that ran early or late because of clock drift. */
     drifted: 0,
   }
-  /** TCP connections. `bytes` are counted when they arrive. */
+  /** TCP connections by outcome, and the `bytes` that arrived over them. */
   readonly streams = { dialled: 0, accepted: 0, refused: 0, reset: 0, bytes: 0 }
 }
 
-/** A count of packets and of the bytes in them. */
+/** A number of packets and their total size. */
 export interface PacketCount {
+  /** The number of packets. */
   packets: number
+  /** Their total size in bytes. */
   bytes: number
 }
 
-/** Why a packet has not arrived.
- *  - `cut`, `rule`, `loss`, `too-big`: see `LinkDrop`.
- *  - `no-host`: no machine has the address.
- *  - `host-down`: the sender or the receiver is unplugged.
- *  - `no-listener`: the port is closed.
- *  - `buffer-full`: the receiver was paused or too slow, and its socket buffer is full. */
+/** Why a packet was dropped:
+ *  - `cut`: the link was cut.
+ *  - `rule`: a `Rule` returned `drop`.
+ *  - `loss`: random loss, from `lossRatio`.
+ *  - `too-big`: it exceeded the link's `maxPacketBytes`.
+ *  - `no-host`: no machine has that address.
+ *  - `host-down`: the sender or the recipient was unplugged.
+ *  - `no-listener`: the port was closed.
+ *  - `buffer-full`: the recipient was paused or too slow, and its socket buffer overflowed. */
 export type PacketDrop = LinkDrop | 'no-host' | 'host-down' | 'no-listener' | 'buffer-full'
 
 export type FaultCounters = Traffic['effects']

@@ -4,11 +4,11 @@ import { copyOf } from '../../base/bytes.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Storage } from '../../driver/host.ts'
 
-/** A fault of a disk.
- *  - `full`: writes fail if they are longer than the free space.
- *  - `read-only`: nothing can be written.
- *  - `sync`: files cannot be synced, so none can be replaced.
- *  - `stuck`: no operation completes until the fault ends. */
+/** A way for a simulated disk to fail:
+ *  - `full`: writes larger than the free space fail.
+ *  - `read-only`: all writes fail.
+ *  - `sync`: `fsync` fails, so no file can be replaced.
+ *  - `stuck`: every operation hangs until the fault is cleared. */
 export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
 
 /** A process that uses the disk. */
@@ -24,18 +24,21 @@ const DISK_FAULTS: Readonly<Record<DiskFault, string>> = {
   stuck: 'disk is stuck',
 }
 
+/** A member's in-memory disk, as returned by `cluster.disk(name)`. Use it to inject disk faults, or to inspect and edit
+ *  the snapshot and keyring files. */
 export class SimDisk implements Storage {
   readonly #files = new Map<string, Uint8Array>()
-  /** The free space while the fault is `full`. */
+  /** The free space, in bytes, while the fault is `full`. */
   roomBytes = 0
-  /** For each fault, the number of operations that have failed or waited because of it. */
+  /** How many operations each fault has failed or blocked. */
   readonly effects: Record<DiskFault, number> = { full: 0, 'read-only': 0, sync: 0, stuck: 0 }
-  /** Is called with a description when a fault begins or ends, and when the disk is erased. */
+  /** Called with a description when a fault is set or cleared, and when the disk is erased.
+   *  @internal */
   onChange: ((description: string, isFault: boolean) => void) | undefined
   #fault: DiskFault | undefined
   #waitingOperations: (() => void)[] = []
 
-  /** The current fault. To end the fault, set this to `undefined`. Waiting operations then continue. */
+  /** The current fault. Assign one to inject it, or `undefined` to clear it and let blocked operations continue. */
   get fault(): DiskFault | undefined {
     return this.#fault
   }
@@ -48,33 +51,37 @@ export class SimDisk implements Storage {
     for (const resume of this.#waitingOperations.splice(0)) resume()
   }
 
-  /** Begins the fault `full`, with `roomBytes` of free space. This fault replaces the current one. */
+  /** Simulates a full disk with `roomBytes` of free space. Replaces any current fault. */
   fill(roomBytes = 0): void {
     if (!(roomBytes >= 0)) throw new OptionsError('roomBytes', roomBytes, 'must be 0 or more')
     this.fault = 'full'
     this.roomBytes = roomBytes
   }
 
-  /** Deletes all files and ends the fault. */
+  /** Deletes all files and clears the fault. */
   erase(): void {
     this.fault = undefined
     this.#files.clear()
     this.onChange?.('disk is replaced with an empty one', true)
   }
 
+  /** Returns a file's content, or `undefined` if it doesn't exist. Ignores faults. */
   content(path: string): Uint8Array | undefined {
     return this.#files.get(path)
   }
 
+  /** Creates or overwrites a file. Ignores faults. */
   put(path: string, bytes: Uint8Array): void {
     this.#files.set(path, copyOf(bytes))
   }
 
+  /** Deletes a file. Ignores faults. */
   remove(path: string): void {
     this.#files.delete(path)
   }
 
-  /** Returns the storage of one process. Operations that have not completed when the process ends never complete. */
+  /** Returns one process's view of the disk. Operations still pending when the process exits never complete.
+   *  @internal */
   mount(process: Process): Storage {
     const ifRunning = async <Value>(work: () => Promise<Value>): Promise<Value> => {
       await this.#waitWhileStuck()
@@ -88,6 +95,7 @@ export class SimDisk implements Storage {
     }
   }
 
+  /** Reads a file as a member would, so it hangs while the disk is `stuck`. */
   async readFile(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
     await this.#waitWhileStuck()
     const bytes = this.content(path)
@@ -95,6 +103,7 @@ export class SimDisk implements Storage {
     return bytes && copyOf(bytes)
   }
 
+  /** Writes a file as a member would, subject to the current fault. */
   async replaceFile(path: string, bytes: Uint8Array): Promise<void> {
     await this.#waitWhileStuck()
     if (this.#fault === 'read-only') throw this.#fail('read-only', 'EROFS', 'read-only file system')
@@ -105,7 +114,7 @@ export class SimDisk implements Storage {
     this.put(path, bytes)
   }
 
-  /** There are no links, so each path is the real path. */
+  /** Resolves to `path` itself, since there are no symlinks. */
   async realPath(path: string): Promise<string> {
     await this.#waitWhileStuck()
     return path

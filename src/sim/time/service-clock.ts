@@ -3,29 +3,31 @@
 import { OptionsError } from '../../base/errors.ts'
 import type { Clock } from '../../driver/host.ts'
 
-/** The functions can also be called without the object: `const { every } = clock`. */
+/** Timers for the code under test, which follow a simulated process's virtual time. The methods are bound, so you can
+ *  destructure them: `const { every } = clock`. */
 export class ServiceClock implements Clock {
   readonly #clock: Clock
   readonly #wrapSleep: (sleep: Promise<void>) => Promise<void>
 
-  /** @param clock the clock of the process's host
-   *  @param wrapSleep is called with each promise of `sleep`, and returns the promise for the caller */
+  /** Builds the timers on top of any `Clock`.
+   *  @param clock the clock of the process's host
+   *  @param wrapSleep receives each promise that `sleep` creates, and returns the one to give the caller */
   constructor(clock: Clock, wrapSleep: (sleep: Promise<void>) => Promise<void> = (sleep) => sleep) {
     this.#clock = clock
     this.#wrapSleep = wrapSleep
   }
 
-  /** Milliseconds since an arbitrary start. Never decreases. */
+  /** Returns the milliseconds since an arbitrary origin, like `performance.now()`. Never goes backwards. */
   readonly now = (): number => this.#clock.now()
 
-  /** Calls `wake` at the time `at`. Returns a function that cancels the call. */
+  /** Calls `wake` once `now()` reaches `at`. Returns a function that cancels the timer. */
   readonly wakeAt = (at: number, wake: () => void): (() => void) => this.#clock.wakeAt(at, wake)
 
-  /** Calls `task` after `ms` milliseconds. Returns a function that cancels the call. */
+  /** Calls `task` after `ms` milliseconds, like `setTimeout`. Returns a function that cancels the timer. */
   readonly after = (ms: number, task: () => void): (() => void) => this.#clock.wakeAt(this.now() + checkMs(ms, 0), task)
 
-  /** Calls `task` every `ms` milliseconds, first after `ms`. Returns a function that stops the calls. After a pause,
-   *  `task` is called once, however many calls were missed. */
+  /** Calls `task` every `ms` milliseconds, like `setInterval`. Returns a function that stops it. After a pause, `task`
+   *  runs once, however many calls it missed. */
   readonly every = (ms: number, task: () => void): (() => void) => {
     checkMs(ms, Number.MIN_VALUE)
     let cancel: () => void
@@ -37,8 +39,8 @@ export class ServiceClock implements Clock {
     return () => cancel()
   }
 
-  /** Resolves after `ms` milliseconds. Rejects with the signal's reason if the signal is aborted before. If the process
-   *  crashes, the promise never settles. */
+  /** Resolves after `ms` milliseconds, or rejects with the signal's reason if aborted first. If the process crashes, it
+   *  never settles. */
   readonly sleep = (ms: number, signal?: AbortSignal): Promise<void> => {
     const sleep = new Promise<void>((resolve, reject) => {
       signal?.throwIfAborted()
