@@ -7,13 +7,15 @@ import { ListingCheck } from './join-confirmation.ts'
 import type { Joiner } from './retry-join.ts'
 import { checkSeeds, type JoinResult, type Seeds } from './seeds.ts'
 
+/** The options for `join`. */
 export interface JoinOptions {
-  /** Aborts the join, which then rejects with the signal's reason. Has no effect after `join` has resolved. A seed that
-   *  is being contacted when the signal is aborted can still accept this member. To be sure that this member is not in
-   *  the cluster, call `leave()` afterwards. */
+  /** Aborts the join, which then rejects with the signal's reason. Has no effect once `join` has resolved. A seed
+   *  that's already being contacted can still accept this member, so call `leave()` afterwards to be sure it's out of
+   *  the cluster. */
   readonly signal?: AbortSignal | undefined
-  /** If true, `join` rejects with a `JoinError` if no seed answers, or if the cluster rejects this member. If false,
-   *  `join` resolves in both cases, and this member tries again in the background. Default: false. */
+  /** Set it to fail fast: `join` rejects with a `JoinError` if no seed responds or the cluster doesn't accept this
+   *  member, and with a `ClosedError` if you call `leave` or `close` in the meantime. Otherwise it resolves in those
+   *  cases, and a failed join is retried in the background. Default: false. */
   readonly required?: boolean | undefined
 }
 

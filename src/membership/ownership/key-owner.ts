@@ -5,7 +5,8 @@
 import type { Member } from '../../serf/members.ts'
 import type { MemberFilter } from '../member-filter.ts'
 
-/** Selects the members that can own a key. */
+/** Chooses which members can own a key, by their tags. Without `tags`, it's those with the same `role` tag as this
+ *  member. */
 export type OwnerFilter = Pick<MemberFilter, 'tags'>
 
 /** Returns the `count` members with the highest scores, the highest first. */
