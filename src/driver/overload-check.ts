@@ -3,11 +3,11 @@
 import { BUSY_MS } from '../swim/swim.ts'
 
 const PERIOD_MS = 20_000
-/** The share of a period that short pauses must take for a warning. With the profile `lan`, this happens if each turn
+/** The share of a period that short pauses must take for a warning. With the `lan` profile, this happens if each turn
  *  of the event loop takes 100 ms or longer. The shares are small, because only the part of a pause after a due timer
  *  is measured. */
 const BUSY_SHARE = 0.15
-/** The same if the pauses take more time than the process has used CPU. Then its own computations are not the cause. */
+/** The same threshold for when the pauses exceed the process's CPU time, which means its own work isn't the cause. */
 const WAITING_SHARE = 0.04
 
 export class OverloadCheck {
@@ -16,7 +16,7 @@ export class OverloadCheck {
   #totalMs = 0
   #longestMs = 0
 
-  /** Counts a local pause. Returns the text of a warning if there were many short pauses in the last period.
+  /** Counts a local pause. Returns a warning message if there were many short pauses in the last period.
    *  @param cpuMs the CPU time that this process has used since its start. Default: a whole core */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {
     if (lengthMs > BUSY_MS) return undefined

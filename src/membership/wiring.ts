@@ -1,5 +1,5 @@
-// Everything behind one `Membership`: creates its parts, connects them, and starts and ends them in order. The rules
-// are in the folders of the parts.
+// Everything behind one `Membership`: creates its parts, wires them up, and starts and stops them in order. The logic
+// lives in each part's folder.
 import { ClosedError, NameConflictError, SizeError } from '../base/errors.ts'
 import { Driver, type DriverNotice } from '../driver/driver.ts'
 import type { Host } from '../driver/host.ts'
@@ -29,9 +29,9 @@ import { allowedRanges } from './start/advertise.ts'
 import { HostRandom } from './start/host-random.ts'
 import { type StartSetup, startMember } from './start/start.ts'
 
-/** How long `leave` waits for the requests of a server, unless it has a time limit. */
+/** How long `leave` waits for in-flight requests if there's no `timeoutMs`. */
 const DRAIN_MS = 20_000
-/** The part of a time limit that remains for the announcement of the leave. */
+/** How much of `timeoutMs` is reserved for announcing the leave. */
 const ANNOUNCE_MS = 2000
 
 export class Instance implements Context {

@@ -1,5 +1,5 @@
-// What one run of a member passes on to the next: writes the snapshot, and restores the Lamport clocks from it.
-// files/snapshot.ts describes the format.
+// The state that survives a restart: writes the snapshot, and restores the Lamport clocks from it. files/snapshot.ts
+// describes the format.
 import { dropOldest } from './files/snapshot.ts'
 import type { SerfState } from './serf-state.ts'
 
@@ -41,7 +41,7 @@ export function snapshotText({ name, swim, members, clock, events, queries, leav
 export function restoreClocks({ lastRun, clock, events, queries }: SerfState): void {
   const { eventClock, queryClock } = lastRun
   // A time above the limit is not restored, because other members would reject all messages with such times. The last
-  // run can have accepted it from a forged message while the time of day was wrong.
+  // run may have accepted it from a forged message while the time of day was wrong.
   const areValid = clock.witness(lastRun.clock) && events.clock.witness(eventClock) && queries.clock.witness(queryClock)
   if (!areValid) return
   // If the last run had joined, this run also delivers the events that were sent between the two runs.

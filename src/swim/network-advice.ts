@@ -17,7 +17,7 @@ export function faultOf(error: Error | undefined): TcpFault | undefined {
   return error === undefined ? 'closed' : FAULTS.get(Object(error.cause ?? error).code)
 }
 
-/** Why a running member closes a connection at once. */
+/** Why a running member closes a connection immediately. */
 export const CLOSING_CAUSES =
   "it may have too many open files ('ulimit -n'), or its `allowedCidrs` may exclude this machine"
 

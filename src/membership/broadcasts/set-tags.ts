@@ -28,7 +28,7 @@ export class OwnTags {
     return this.#tags
   }
 
-  /** @throws OptionsError, SizeError at once, and not as a rejection */
+  /** @throws OptionsError, SizeError synchronously, not as a rejection */
   change(changes: Readonly<Record<string, string | null>>, isIgnored = false): Promise<void> {
     const entries = Object.entries({ ...this.#tags, ...changes }).filter(([, value]) => value !== null)
     const tags: unknown = Object.freeze(Object.fromEntries(entries))

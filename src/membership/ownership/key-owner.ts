@@ -1,6 +1,6 @@
 // Which members own a key, by rendezvous hashing: each member has a score for each key, and the highest scores win. No
-// message is sent, because members with the same list calculate the same owners. If a member crashes, only its keys get
-// another owner.
+// message is sent, because members with the same list calculate the same owners. If a member crashes, only its keys
+// move.
 // Source: Thaler and Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", §III (1998).
 import type { Member } from '../../serf/members.ts'
 import type { MemberFilter } from '../member-filter.ts'
@@ -30,15 +30,15 @@ export function highestScores<Item extends { readonly name: string }>(
   return best.map(({ member }) => member)
 }
 
-/** Returns true if this member has the highest score. Compares this member with one member after another, and ends at
+/** Returns true if this member has the highest score. Compares this member with one member after another, and stops at
  *  the first higher score. So for most keys, this is much faster than `highestScores`. */
 export function ownsKey(key: string, members: readonly Member[]): boolean {
   const self = members.find(({ isSelf }) => isSelf)
   return self !== undefined && members.every((member) => highestScores(key, [self, member], 1)[0] === self)
 }
 
-// If the functions below change, keys get other owners. During an update of the cluster, members with the old and the
-// new version would then disagree.
+// If the functions below change, keys move, and old and new versions would disagree about owners during a rolling
+// upgrade.
 
 const FNV_OFFSET = 0x811c9dc5
 const FNV_PRIME = 0x01000193

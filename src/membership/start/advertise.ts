@@ -17,7 +17,7 @@ export interface Advertised {
 }
 
 /** Returns the ranges of addresses that members may have, or `undefined` if all addresses are allowed. Without
- *  `allowedCidrs` and without a key, only private addresses and those of this machine are allowed. */
+ *  `allowedCidrs` or a secret key, only private addresses and those of this machine are allowed. */
 export function allowedRanges(
   { allowedCidrs, keyring, keyringPath, advertise, bind }: ResolvedOptions,
   host: Pick<Host, 'ownAddresses'>,

@@ -1,5 +1,5 @@
 // The content of a keyring file: a JSON array of base64 keys, the first of which is primary (serf-behaviour §33).
-// Serf's agent reads and writes the same format. No error text contains a key.
+// Serf's agent reads and writes the same format. Error messages never contain a key.
 import { utf8 } from '../../base/bytes.ts'
 import { DecodeError, OptionsError } from '../../base/errors.ts'
 import { formatKey, Keyring, parseKey } from '../../wire/layers/keyring.ts'

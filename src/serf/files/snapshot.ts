@@ -47,7 +47,7 @@ export function emptySnapshot(): Snapshot {
 }
 
 /** Reads a snapshot. Returns `undefined` if the file is of another kind. A damaged snapshot is recognised by the lines
- *  that are still valid. A last line without a line end was not written completely, and is ignored.
+ *  that are still valid. A last line without a newline was not written completely, and is ignored.
  *  @param rejoinAfterLeave ignore `leave` lines */
 export function parseSnapshot(bytes: Uint8Array, rejoinAfterLeave: boolean): Snapshot | undefined {
   const snapshot = emptySnapshot()

@@ -1,4 +1,4 @@
-// The part of the state that this folder owns: intents, and the leave of this member.
+// This folder's share of the state: intents, and the leave of this member.
 import type { LamportClock } from '../lamport/lamport-clock.ts'
 import type { CoreState } from '../state.ts'
 

@@ -1,12 +1,12 @@
 // Lamport clocks (Lamport 1978; serf-behaviour §21). They order intents, user events and queries without synchronised
 // wall clocks. A received time advances the clock, even if it is far ahead, up to a very high limit. So one forged
-// message can advance the clocks of all members. That does no harm, because the clock does not decide whether a message
+// message can advance the clocks of all members. That's harmless, because the clock does not decide whether a message
 // is too old (recent-times.ts).
 import type { Uint64 } from '../../wire/types.ts'
 
 /** The highest accepted Lamport time if the time of day is 0, the beginning of 1970. The limit depends only on the time
  *  of day, so that all members accept the same Lamport times, even new members. Without an attack, no cluster reaches
- *  even this value. So a wrong time of day alone does no harm. */
+ *  even this value. So a wrong wall clock alone is harmless. */
 const FIRST_LIMIT = 2 ** 50
 /** The limit rises by this much per millisecond, which is faster than any cluster sends messages. So even after a
  *  forged time at the limit, higher times are left for new messages. All times up to the limit are safe integers until

@@ -1,4 +1,4 @@
-// The part of the state that this folder owns: the stored user events, and those that wait to be sent.
+// This folder's share of the state: the stored user events, and those that wait to be sent.
 import type { SerfUserEvent } from '../../wire/types.ts'
 import type { JoinLeaveState } from '../join-leave/state.ts'
 import type { EventStore } from './event-store.ts'
@@ -13,7 +13,7 @@ export interface WaitingEvent extends Pick<SerfUserEvent, 'name' | 'payload' | '
 export interface OutgoingEvents {
   /** Events that wait until the rate allows them, oldest first. */
   readonly waiting: WaitingEvent[]
-  /** The `done` functions of `sendEvent`. They are called when another event could be sent at once. */
+  /** The `done` functions of `sendEvent`. They are called when another event could be sent immediately. */
   readonly senders: ((isAccepted: boolean) => void)[]
   /** The earliest time at which the next event does not exceed the rate of the whole cluster. */
   nextAt: number

@@ -1,5 +1,5 @@
-// A simulated disk. It can fail in several ways. Operations complete at once, unless the disk is stuck. A disk belongs
-// to a machine, and keeps its files when a process ends.
+// A simulated disk. It can fail in several ways. Operations complete immediately, unless the disk is stuck. A disk
+// belongs to a machine, and keeps its files when a process ends.
 import { copyOf } from '../../base/bytes.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Storage } from '../../driver/host.ts'

@@ -1,6 +1,6 @@
 // The event loop of a simulated process. It can be paused, read received data too late (`lag`), spend time on each
-// packet (`slowMs`), or be busy with other work in each turn. Without these faults, every task runs at once. Packets
-// that the process cannot read yet wait in a socket buffer of limited size.
+// packet (`slowMs`), or be busy with other work in each turn. Without these faults, every task runs immediately.
+// Packets that the process cannot read yet wait in a socket buffer of limited size.
 //
 // A slow process works in turns, as Node.js does. In each turn, it runs the due timers, and then handles up to 32
 // packets or pieces of streams. Its timers are therefore late by at most 32 times `slowMs`.

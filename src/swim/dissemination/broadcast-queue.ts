@@ -22,7 +22,7 @@ export interface BroadcastOptions {
   /** If true, the broadcast is sent before all broadcasts that are not urgent. Only for messages of this member about
    *  itself.
    *  Differs (D-58): in Serf, a member's own leave message has no priority. In a large cluster it may not be sent
-   *  before the process ends. */
+   *  before the process exits. */
   readonly urgent?: boolean
   /** How many transmissions are counted in advance, so that the broadcast is sent less often. Default 0. */
   readonly transmits?: number | undefined
@@ -82,7 +82,7 @@ export class BroadcastQueue {
 
   /** Queues a broadcast. The caller must not change `bytes` afterwards.
    *  Differs (D-59): memberlist also queues messages that are too long for a packet. Such a message stays in the queue
-   *  for ever. */
+   *  forever. */
   push(bytes: Uint8Array, { about, done, urgent = false, transmits = 0 }: BroadcastOptions = {}): void {
     assert(bytes.length <= this.#maxBytes, 'a broadcast fits into a packet')
     const replaced = about === undefined ? undefined : this.#byMember.get(about)

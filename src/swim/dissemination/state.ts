@@ -1,4 +1,4 @@
-// The part of the state that this folder owns: the broadcast queues, and the times of gossip and push/pulls.
+// This folder's share of the state: the broadcast queues, and the times of gossip and push/pulls.
 import type { MemberRecord } from '../members/member.ts'
 import type { CoreState } from '../state.ts'
 import type { BroadcastQueue } from './broadcast-queue.ts'

@@ -1,4 +1,4 @@
-// The part of the state that this folder owns: the running probe, and the acks that this member waits for.
+// This folder's share of the state: the running probe, and the acks that this member waits for.
 import type { Address } from '../../wire/address.ts'
 import type { Ack } from '../../wire/types.ts'
 import type { MemberRecord } from '../members/member.ts'

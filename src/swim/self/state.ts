@@ -1,4 +1,4 @@
-// The part of the state that this folder owns: the health, the name and the address of this member.
+// This folder's share of the state: the health, the name and the address of this member.
 import type { Address } from '../../wire/address.ts'
 import type { GossipState } from '../dissemination/state.ts'
 import type { SwimStatus } from '../members/member.ts'
@@ -22,7 +22,7 @@ export interface SelfState extends GossipState {
   /** True if this member has received an alive message with its own name and address since its start. So another member
    *  lists it. */
   isListed: boolean
-  /** The text of a warning, if another member advertises the address of this member. Right after a restart under a new
+  /** A warning message, if another member advertises the address of this member. Right after a restart under a new
    *  name, the other member can be the earlier process. Absent once another member lists this member. */
   sharedAddress: string | undefined
   /** The previous address of this member, possibly from an earlier run. `undefined` if no other member has known it. */
