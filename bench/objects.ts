@@ -1,6 +1,6 @@
-// Prints the tables about `onePerKey` in docs/performance.md: what a request and a WebSocket cost through another
-// instance, beside the usual alternatives, and what opens, joins and leaves cost. Takes a few minutes. Needs Linux,
-// `haproxy` and `redis-server`. The first run installs the packages of objects/package.json.
+// Prints the tables about `onePerKey` in docs/reference/benchmarks.md: what a request and a WebSocket cost through
+// another instance, beside the usual alternatives, and what opens, joins and leaves cost. Takes a few minutes. Needs
+// Linux, `haproxy` and `redis-server`. The first run installs the packages of objects/package.json.
 //
 //   npm run bench bench/objects.ts
 //   npm run bench -- bench/objects.ts --only requests --beside ../old/dist    also measures another build

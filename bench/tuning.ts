@@ -1,5 +1,5 @@
-// Prints the figures under "Tuning" and "Why was a healthy member marked dead?" in docs/failure-detection.md, from
-// simulated clusters of ten members with 1% packet loss.
+// Prints the figures under "Tuning" and "Why was a healthy member marked dead?" in docs/guide/failure-detection.md,
+// from simulated clusters of ten members with 1% packet loss.
 //
 //   npm run bench bench/tuning.ts                   50 seeds for each row
 //   npm run bench -- bench/tuning.ts --seeds 10

@@ -22,7 +22,7 @@
 //
 // In a split brain each side has served without the other, and neither knows whose data is newer. Both then keep their
 // objects, and lists.ts drops the older copy of any key that's open twice.
-// Source: docs/decisions/0006-one-rule-for-outdated-objects.md.
+// Source: docs/internals/decisions/0006-one-rule-for-outdated-objects.md.
 import { isAliveOrSuspect, type Member } from '../serf/members.ts'
 import { Doubt } from './doubt.ts'
 import type { Kind } from './kind.ts'

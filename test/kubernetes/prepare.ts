@@ -45,7 +45,7 @@ function writePrograms(): void {
 }
 
 function insertBefore(program: string, start: string, line: string): string {
-  assert.ok(program.includes(start), `a program in docs/deploy.md no longer contains "${start}":\n${program}`)
+  assert.ok(program.includes(start), `a program in docs/deployment no longer contains "${start}":\n${program}`)
   return program.replace(start, `${line}\n${start}`)
 }
 

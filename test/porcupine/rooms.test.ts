@@ -1,5 +1,5 @@
-// Porcupine checks what clients see of the first program of docs/one-per-key.md, while instances start, stop and fail.
-// Each step waits for requests to succeed, not for a time, so a slow machine only takes longer. Needs root, `go`,
+// Porcupine checks what clients see of the first program of docs/guide/one-per-key.md, while instances start, stop and
+// fail. Each step waits for requests to succeed, not for a time, so a slow machine only takes longer. Needs root, `go`,
 // PostgreSQL, the npm registry, and `npm run build` before.
 import assert from 'node:assert/strict'
 import { mkdtempSync, writeFileSync } from 'node:fs'

@@ -1,15 +1,13 @@
-// Runs the first program of docs/one-per-key.md with PostgreSQL, each instance in its own network namespace.
-import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { transformSync } from 'esbuild'
 import type { Postgres } from '../examples/postgres.ts'
 import { examplesPlace } from '../examples/support.ts'
 import { Network, type Place } from '../interop/support/netns.ts'
-import { ROOT } from '../package/built.ts'
+import { codeIn } from '../package/documented.ts'
 
 export type Edit = readonly [text: string, replacement: string]
 
@@ -47,12 +45,7 @@ export class Service {
   /** Starts three instances with an empty table.
    *  @param faults further changes to the program */
   static async start(t: TestContext, postgres: Postgres, faults: readonly Edit[]): Promise<Service> {
-    let [, program = ''] =
-      /^```ts check\n(.*?)^```/ms.exec(readFileSync(join(ROOT, 'docs/one-per-key.md'), 'utf8')) ?? []
-    for (const [text, replacement] of [...ADDRESSES, ...faults]) {
-      assert.ok(program.includes(text), `the first program of docs/one-per-key.md no longer contains ${text}`)
-      program = program.replace(text, () => replacement)
-    }
+    const program = codeIn('guide/one-per-key.md', 'ts', Object.fromEntries([...ADDRESSES, ...faults]))
     const folder = await examplesPlace()
     writeFileSync(join(folder, 'rooms.mjs'), transformSync(program, { loader: 'ts' }).code)
     await postgres.query(`DROP TABLE IF EXISTS rooms; ${/CREATE TABLE .*/.exec(program)}`)

@@ -1,15 +1,16 @@
-// Runs the service of docs/deploy.md in three processes, as a platform would: with variables of the environment, health
-// checks and signals.
+// Runs the service of docs/deployment/production.md in three processes, as a platform would: with environment
+// variables, health checks and signals.
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { freeAddresses } from '../../examples/demo/ports.ts'
 import { ROOT, temporaryFolder } from '../package/built.ts'
+import { codeIn } from '../package/documented.ts'
 
 const LIMIT = { timeout: 120_000 }
 const POLL_EVERY_MS = 50
@@ -21,14 +22,13 @@ interface Service {
   readonly url: string
 }
 
-describe('the service of docs/deploy.md', LIMIT, () => {
+describe('the complete service', LIMIT, () => {
   const place = temporaryFolder('deploy')
   const services: Service[] = []
   let addresses: string[] = []
 
   before(async () => {
-    const [, source = ''] = /```ts check\n([\s\S]*?)```/.exec(readFileSync(join(ROOT, 'docs/deploy.md'), 'utf8')) ?? []
-    writeFileSync(join(place.path, 'service.mts'), source)
+    writeFileSync(join(place.path, 'service.mts'), codeIn('deployment/production.md'))
     const paths = { rollcall: [join(ROOT, 'src/index.ts')] }
     writeFileSync(join(place.path, 'tsconfig.json'), JSON.stringify({ compilerOptions: { paths } }))
     addresses = await freeAddresses(6)

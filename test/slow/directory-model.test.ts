@@ -1,4 +1,5 @@
-// Runs the model checker spin on docs/decisions/0006-directory.pml, the model of src/one-per-key/directory.ts.
+// Runs the model checker spin on docs/internals/decisions/0006-directory.pml, the model of
+// src/one-per-key/directory.ts.
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
 import { copyFileSync, readFileSync } from 'node:fs'
@@ -7,7 +8,7 @@ import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { ROOT, temporaryFolder } from '../package/built.ts'
 
-const MODEL = join(ROOT, 'docs/decisions/0006-directory.pml')
+const MODEL = join(ROOT, 'docs/internals/decisions/0006-directory.pml')
 const MAX_MEGABYTES = 2000
 const MAX_DEPTH = 3_000_000
 

@@ -1,4 +1,4 @@
-// Decides when a new member stops looking for its cluster (docs/ownership.md#looking-for-others). Until then it owns no
+// Decides when a new member stops looking for its cluster (docs/guide/split-brain.md). Until then it owns no
 // keys and isn't ready, because a cluster that it can't reach may be running the same jobs.
 //
 //   it has a peer, and has synced with a member that isn't looking    it has joined that member's cluster

@@ -1,5 +1,5 @@
 // UDP and TCP on one port. TCP is bound first. For port 0, UDP is then bound to the port that TCP has found, in up to
-// ten attempts. Source: docs/protocol/serf-behaviour.md §3, step 3.
+// ten attempts. Source: docs/internals/serf-behaviour.md §3, step 3.
 import type { Socket } from 'node:net'
 import { TransportError } from '../../base/errors.ts'
 import type { StreamHandlers, Transport, TransportHandlers } from '../../driver/host.ts'

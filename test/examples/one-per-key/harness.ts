@@ -19,6 +19,13 @@ const GENERATED = new Set(['node_modules', 'data', '.next', 'bundle'])
 const NODE = '24.24.0'
 /** Test files run at the same time, so each application has its own ports: the proxy's, and the four after it. */
 const PORTS = { tldraw: 3600, express: 3610, 'ai-chat': 3620, mcp: 3630, next: 3640 }
+const RECIPES = {
+  tldraw: 'websocket-rooms.md',
+  express: 'frameworks.md',
+  'ai-chat': 'ai-streams.md',
+  mcp: 'mcp.md',
+  next: 'frameworks.md',
+}
 
 const place = temporaryFolder('one-per-key')
 after(place.remove)
@@ -30,7 +37,7 @@ export interface Application {
   readonly env: { readonly PATH: string }
   /** Runs a command that has to succeed, and returns its output. */
   shell(command: string): Promise<string>
-  /** Returns a command, after checking that the application's README has it. */
+  /** Returns a command, after checking that the application's recipe has it. */
   documented(command: string): string
   /** Imports one of the application's dependencies. */
   import<Module>(name: string): Promise<Module>
@@ -54,8 +61,8 @@ export async function install(name: Application['name']): Promise<Application> {
   // Without scripts, because several test files pack at the same time.
   await shell(`npm ci && npm install --no-save "./$(npm pack --silent --ignore-scripts '${ROOT}')"`)
   const documented = (command: string): string => {
-    const page = readFileSync(join(folder, 'README.md'), 'utf8').replace(/\\\n */g, '')
-    assert.ok(page.includes(command), `the README of ${name} doesn't have the command ${command}`)
+    const page = readFileSync(join(ROOT, 'docs/recipes', RECIPES[name]), 'utf8').replace(/\\\n */g, '')
+    assert.ok(page.includes(command), `${RECIPES[name]} doesn't have the command ${command}`)
     return command
   }
   const importFrom = (dependency: string) => {

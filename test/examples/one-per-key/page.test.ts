@@ -1,27 +1,25 @@
-// The programs of docs/one-per-key.md, each with three instances.
+// The programs with `onePerKey` in the docs, each with three instances.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { WebSocket } from 'ws'
-import { ROOT } from '../../package/built.ts'
+import { codeIn } from '../../package/documented.ts'
 import { startPostgres } from '../postgres.ts'
 import { examplesPlace } from '../support.ts'
 
-const PORTS = [3001, 3002, 3003] as const
+/** Other test files use the documented ports at the same time. */
+const PORTS = [3651, 3652, 3653] as const
 const LIMIT = { timeout: 300_000 }
-const page = readFileSync(join(ROOT, 'docs/one-per-key.md'), 'utf8')
 
-/** Runs the program below a heading of the page on each port. */
-async function start(t: TestContext, heading: string, env = process.env) {
-  const [, program] = new RegExp(`^#+ ${heading}[^]*?^\`\`\`ts check\n([^]*?)^\`\`\``, 'm').exec(page) ?? []
-  assert.ok(program !== undefined, `no program below ${heading}`)
+/** Runs the first program of a page on each port. */
+async function start(t: TestContext, page: string, env = process.env) {
   const place = await examplesPlace()
-  const file = `${heading.replace(/\W+/g, '-')}.mts`
-  writeFileSync(join(place, file), program)
+  const file = 'rooms.mts'
+  writeFileSync(join(place, file), codeIn(page, 'ts', { '7946-7977': '7650-7659' }))
   const run = (port: number) => {
     const child = spawn(process.execPath, ['--import', 'tsx', file, `${port}`], { cwd: place, env, stdio: 'ignore' })
     const ended = once(child, 'exit')
@@ -51,7 +49,7 @@ test(
   'WebSockets: clients on all instances share a room, and are disconnected by a rolling restart',
   LIMIT,
   async (t) => {
-    const { restart } = await start(t, 'WebSockets')
+    const { restart } = await start(t, 'recipes/websocket-rooms.md')
     const meet = async (): Promise<WebSocket[]> => {
       const clients = PORTS.map((port) => new WebSocket(`ws://127.0.0.1:${port}/rooms/test`))
       await Promise.all(clients.map((client) => once(client, 'open')))
@@ -69,8 +67,8 @@ test(
 
 test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a freeze', LIMIT, async (t) => {
   const { env, query } = await startPostgres(t)
-  await query(/\/\/ (CREATE TABLE .*)/.exec(page)![1]!)
-  const { restart, signal } = await start(t, 'Save each change', env)
+  await query(/\/\/ (CREATE TABLE .*)/.exec(codeIn('guide/one-per-key.md'))![1]!)
+  const { restart, signal } = await start(t, 'guide/one-per-key.md', env)
   const request = (port: number, room: number, init?: RequestInit) =>
     fetch(`http://127.0.0.1:${port}/rooms/r${room}`, { ...init, signal: AbortSignal.timeout(2000) }).catch(
       () => undefined,
@@ -86,10 +84,10 @@ test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a f
     while (confirmed.some(({ length }, room) => length < before[room]! + 5)) await wait(100)
   }
   for (const fault of [
-    () => restart(3001),
-    () => restart(3002, 'SIGKILL'),
-    () => signal(3003, 'SIGSTOP'),
-    () => signal(3003, 'SIGCONT'),
+    () => restart(PORTS[0]),
+    () => restart(PORTS[1], 'SIGKILL'),
+    () => signal(PORTS[2], 'SIGSTOP'),
+    () => signal(PORTS[2], 'SIGCONT'),
   ]) {
     await untilEachRoomConfirms()
     await fault()
@@ -98,7 +96,7 @@ test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a f
   isOver = true
   await Promise.all(writers)
   for (const [room, lines] of confirmed.entries()) {
-    const read = (await (await request(3003, room))!.json()) as string[]
+    const read = (await (await request(PORTS[2], room))!.json()) as string[]
     assert.deepEqual(
       read.filter((line) => lines.includes(line)),
       lines,

@@ -56,7 +56,11 @@ export class Manifests {
 
   private constructor(objects: readonly Manifest[], reports: Reports) {
     const kinds = objects.map(({ kind }) => kind)
-    assert.deepEqual(kinds, ['Service', 'Deployment'], `docs/deploy.md now has these objects: ${kinds.join(', ')}`)
+    assert.deepEqual(
+      kinds,
+      ['Service', 'Deployment'],
+      `docs/deployment/kubernetes.md now has these objects: ${kinds.join(', ')}`,
+    )
     this.members = objects[0]!
     this.#deployment = objects[1] as Workload
     this.#reports = reports

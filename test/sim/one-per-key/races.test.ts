@@ -1,4 +1,5 @@
-// Histories in which `npm run explore` or the model in docs/decisions/0006-directory.pml has found a bug in onePerKey.
+// Histories in which `npm run explore` or the model in docs/internals/decisions/0006-directory.pml has found a bug in
+// onePerKey.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { keys, Lab } from './lab.ts'

@@ -1,4 +1,4 @@
-// The broadcast queue, compared with a slow and simple model (SWIM §4.1, docs/protocol/serf-behaviour.md §8).
+// The broadcast queue, compared with a slow and simple model (SWIM §4.1, docs/internals/serf-behaviour.md §8).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'

@@ -1,4 +1,4 @@
-// Gossip rounds, and the selection of broadcasts for packets (docs/protocol/serf-behaviour.md §7 and §8.3).
+// Gossip rounds, and the selection of broadcasts for packets (docs/internals/serf-behaviour.md §7 and §8.3).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'

@@ -1,4 +1,4 @@
-// Stale records in a received push/pull (docs/protocol/serf-behaviour.md §4.4 and §9).
+// Stale records in a received push/pull (docs/internals/serf-behaviour.md §4.4 and §9).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type PushPullMember, WireState } from '../../../../src/wire/types.ts'

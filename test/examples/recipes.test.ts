@@ -1,0 +1,142 @@
+// The programs in the docs that use other people's libraries and process managers, each with the real one.
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { before, type TestContext, test } from 'node:test'
+import { setTimeout as wait } from 'node:timers/promises'
+import { run } from '../package/built.ts'
+import { codeIn } from '../package/documented.ts'
+import { startPostgres } from './postgres.ts'
+import { examplesPlace } from './support.ts'
+
+const LIMIT = { timeout: 300_000 }
+const PACKAGES = ['graphql', 'graphql-subscriptions', 'pino', 'pm2', 'prom-client', 'winston']
+/** Other test files use the documented ports at the same time. */
+const [PORT, RANGE] = ['3660', '7660-7669']
+const SERVICE_ENV = [`PORT=${PORT}`, 'CLUSTER_KEY=T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s=']
+
+let folder = ''
+before(async () => {
+  folder = await examplesPlace()
+  await outputOf('npm', 'install', '--no-audit', ...PACKAGES)
+  save('service.mjs', codeIn('deployment/production.md'))
+})
+
+test('cron: a job fails over, and the daily job runs once although its owner changes', LIMIT, async (t) => {
+  const { env, query } = await startPostgres(t)
+  const daily = codeIn("recipes/cron.md#A daily job that mustn't be missed", 'ts', { '* * * * *': '* * * * * *' })
+  await query(/CREATE TABLE .*/.exec(daily)![0])
+  save('cron.mjs', codeIn('recipes/cron.md', 'ts', { '7946-7977': RANGE }) + daily)
+  const first = start(t, [process.execPath, 'cron.mjs'], env)
+  await first.prints(/sending the daily report/)
+  await first.prints(/sending the report/)
+  const second = start(t, [process.execPath, 'cron.mjs'], env)
+  await first.prints(/member-join/)
+  assert.deepEqual(await first.stop(), [0, null])
+  await second.prints(/member-left(.*sending the report){2}/s)
+  assert.deepEqual(await second.stop(), [0, null])
+  assert.doesNotMatch(second.output(), /daily|error/i)
+})
+
+test('graphql-subscriptions: publish reaches a subscriber on another member', LIMIT, async () => {
+  const output = await outputOfProgram(`${codeIn('recipes/chat.md').replace('import type', 'import')}
+    const [one, two] = [new Membership({ bind: '127.0.0.1:0' }), new Membership({ bind: '127.0.0.1:0' })]
+    const [subscriber, publisher] = [new ClusterPubSub(one), new ClusterPubSub(two)]
+    await subscriber.subscribe('said', (payload) => console.log(payload))
+    await one.start()
+    await two.join([one.local.address])
+    await publisher.publish('said', { text: 'hello' })
+    await Promise.all([one.close(), two.close()])`)
+  assert.equal(output, "{ text: 'hello' }\n")
+})
+
+for (const [name, logger] of Object.entries({
+  pino: 'library()',
+  winston: 'library.createLogger({ transports: new library.transports.Console() })',
+})) {
+  test(`${name} gets the structured fields`, LIMIT, async () => {
+    const output = await outputOfProgram(`import library from '${name}'
+      import { Membership } from 'rollcall'
+      const one = new Membership({ name: 'one', bind: '127.0.0.1:0', logger: ${logger} })
+      const two = new Membership({ name: 'two', bind: '127.0.0.1:0' })
+      await one.start()
+      await two.join([one.local.address])
+      await Promise.all([new Promise((resolve) => one.once('member-left', resolve)), two.leave()])
+      await one.close()`)
+    const { member, code, peer } = JSON.parse(/^.*"member-left".*$/m.exec(output)?.[0] ?? assert.fail(output))
+    assert.deepEqual({ member, code, peer }, { member: 'one', code: 'member-left', peer: 'two' })
+  })
+}
+
+test("prom-client's metrics and rollcall's can be concatenated", LIMIT, async () => {
+  const output = await outputOfProgram(`import { Counter, register } from 'prom-client'
+    import { Membership } from 'rollcall'
+    new Counter({ name: 'own_total', help: 'Own' }).inc()
+    const cluster = new Membership({ bind: '127.0.0.1:0' })
+    await cluster.start()
+    console.log((await register.metrics()) + cluster.metrics())
+    await cluster.close()`)
+  assert.match(output, /^own_total 1\n# HELP rollcall_members /m)
+})
+
+test('node:cluster: four workers form a cluster, and shut down gracefully', LIMIT, async (t) => {
+  save(
+    'primary.mjs',
+    codeIn('deployment/process-managers.md#node:cluster', 'ts', { '[::]:7946-7977': `127.0.0.1:${RANGE}` }),
+  )
+  const primary = start(t, ['env', ...SERVICE_ENV, 'SEEDS=127.0.0.1', process.execPath, 'primary.mjs'])
+  await untilFourAreAlive()
+  assert.deepEqual(await primary.stop(), [0, null])
+  assert.equal(primary.output().match(/left the cluster/g)?.length, 4, primary.output())
+})
+
+test('PM2: four instances form a cluster, and a reload crashes none of them', LIMIT, async (t) => {
+  const moved = { '[::]:7946-7977': `127.0.0.1:${RANGE}`, '10.0.0.2,10.0.0.3': '127.0.0.1' }
+  save('ecosystem.config.cjs', codeIn('deployment/process-managers.md#PM2', 'ts', moved))
+  const pm2 = (...words: string[]) => outputOf('env', ...SERVICE_ENV, `PM2_HOME=${folder}/pm2`, 'npx', 'pm2', ...words)
+  t.after(() => pm2('kill'))
+  await pm2('start', 'ecosystem.config.cjs')
+  await untilFourAreAlive()
+  await pm2('reload', 'web')
+  await untilFourAreAlive()
+  const log = await outputOf('sh', '-c', 'cat pm2/logs/web-*')
+  assert.equal(log.match(/left the cluster/g)?.length, 4, log)
+  assert.doesNotMatch(log, /member-dead/)
+})
+
+function save(name: string, program: string): void {
+  writeFileSync(join(folder, name), program)
+}
+
+async function outputOf(program: string, ...words: string[]): Promise<string> {
+  const { code, output } = await run(program, words, folder)
+  assert.equal(code, 0, output)
+  return output
+}
+
+function outputOfProgram(program: string): Promise<string> {
+  save('program.mts', program)
+  return outputOf(process.execPath, '--import', 'tsx', 'program.mts')
+}
+
+function start(t: TestContext, [program = '', ...words]: string[], env = process.env) {
+  const child = spawn(program, words, { cwd: folder, env })
+  const closed = once(child, 'close')
+  t.after(() => child.kill('SIGKILL'))
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text))
+  return {
+    output: () => output,
+    stop: () => child.kill('SIGTERM') && closed,
+    async prints(pattern: RegExp): Promise<void> {
+      for (; !pattern.test(output); await wait(50)) assert.equal(child.exitCode, null, output)
+    },
+  }
+}
+
+async function untilFourAreAlive(): Promise<void> {
+  const read = () => fetch(`http://127.0.0.1:${PORT}/metrics`).then((response) => response.text(), String)
+  while (!(await read()).includes('rollcall_members{state="alive"} 4\n')) await wait(100)
+}
