@@ -16,7 +16,7 @@ import type { GuardedEmitter } from './events/emitter.ts'
 import { EventLogger } from './events/logger.ts'
 import { Publisher } from './events/publisher.ts'
 import { Extensions } from './extensions.ts'
-import { Joining } from './join/join-api.ts'
+import { JoinApi } from './join/join-api.ts'
 import { Lifecycle } from './lifecycle.ts'
 import { IncomingMessages } from './messages/incoming-messages.ts'
 import { OutgoingMessages } from './messages/outgoing-messages.ts'
@@ -34,7 +34,7 @@ const DRAIN_MS = 20_000
 /** How much of `timeoutMs` is reserved for announcing the leave. */
 const ANNOUNCE_MS = 2000
 
-export class Instance implements Context {
+export class Wiring implements Context {
   readonly options: ResolvedOptions
   readonly host: Host
   readonly security: StartSetup['security']
@@ -44,7 +44,7 @@ export class Instance implements Context {
   readonly events: Publisher
   serf: Serf | undefined
 
-  readonly joining: Joining
+  readonly joining: JoinApi
   readonly tags: OwnTags
   readonly queries: Queries
   readonly incoming: IncomingMessages
@@ -79,7 +79,7 @@ export class Instance implements Context {
     const { security, driver, lifecycle, events } = this
     const isClosed = (): boolean => lifecycle.status === 'closed'
     const messages = { host, security, driver, serf: () => this.started(), isClosed, opentelemetry }
-    this.joining = new Joining(this)
+    this.joining = new JoinApi(this)
     this.tags = new OwnTags(this)
     this.queries = new Queries(driver, () => events.hasListener('query'))
     this.incoming = new IncomingMessages(messages)
@@ -181,7 +181,7 @@ export class Instance implements Context {
 
   async #start(): Promise<void> {
     const { options, host, driver, security, lifecycle } = this
-    const { serf, joiner, warnings } = await startMember({
+    const { serf, retryJoin, warnings } = await startMember({
       options,
       host,
       driver,
@@ -195,7 +195,7 @@ export class Instance implements Context {
     })
     lifecycle.throwIfClosing()
     this.serf = serf
-    this.joining.attach(joiner)
+    this.joining.attach(retryJoin)
     lifecycle.running()
     this.ownership.started()
     driver.run(serf, this.tags.start())
@@ -205,7 +205,7 @@ export class Instance implements Context {
       driver.warn('worker-thread', `${problem}. Call isOwner in the main thread, and pass the result to the worker`)
     }
     this.#endMetrics = options.opentelemetry && observeMetrics(options.opentelemetry, () => statsOf(this))
-    joiner.rejoin()
+    retryJoin.rejoin()
     this.ownership.tasks.watch()
     this.incoming.maintain()
     this.outgoing.connections.maintain()

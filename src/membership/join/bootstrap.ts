@@ -17,7 +17,7 @@ const SEARCH_MS = 15_000
 /** How often a member that's looking asks one of its peers whether they have started a cluster. */
 const SYNC_MS = 500
 
-export interface SearchSetup {
+export interface BootstrapSetup {
   readonly driver: Pick<Driver, 'command' | 'schedule' | 'now'>
   readonly serf: Pick<Serf, 'hasPeers' | 'hasMetCluster'>
   /** The other members in the snapshot: their names, by address. */
@@ -27,15 +27,15 @@ export interface SearchSetup {
   onAlone(hasFailed: boolean): void
 }
 
-export class Search {
-  readonly #setup: SearchSetup
+export class Bootstrap {
+  readonly #setup: BootstrapSetup
   #hasOtherSeeds = false
   #hasSeenPeer = false
   #mayStartCluster = false
   #isOver = false
   #endsAt: number | undefined
 
-  constructor(setup: SearchSetup) {
+  constructor(setup: BootstrapSetup) {
     this.#setup = setup
   }
 

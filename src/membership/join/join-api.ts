@@ -3,8 +3,8 @@
 import { checkBoolean, checkKeys, checkObject, checkSignal } from '../../base/check.ts'
 import { ClosedError } from '../../base/errors.ts'
 import type { Context } from '../context.ts'
-import { ListingCheck } from './join-confirmation.ts'
-import type { Joiner } from './retry-join.ts'
+import { JoinConfirmation } from './join-confirmation.ts'
+import type { RetryJoin } from './retry-join.ts'
 import { checkSeeds, type JoinResult, type Seeds } from './seeds.ts'
 
 /** The options for `join`. */
@@ -19,10 +19,10 @@ export interface JoinOptions {
   readonly required?: boolean | undefined
 }
 
-export class Joining {
+export class JoinApi {
   readonly #context: Context
-  #joiner: Joiner | undefined
-  #listingCheck: ListingCheck | undefined
+  #retryJoin: RetryJoin | undefined
+  #confirmation: JoinConfirmation | undefined
   #isJoining: boolean | undefined
 
   constructor(context: Context) {
@@ -31,7 +31,7 @@ export class Joining {
 
   /** False before the start, and while this member is still looking for its cluster (bootstrap.ts). */
   get knowsCluster(): boolean {
-    return this.#joiner?.search.isLooking === false
+    return this.#retryJoin?.bootstrap.isLooking === false
   }
 
   /** True during the first call of `join`. Meanwhile, the member list can have only some members. */
@@ -40,10 +40,10 @@ export class Joining {
   }
 
   /** To be called when the protocol exists. */
-  attach(joiner: Joiner): void {
+  attach(retryJoin: RetryJoin): void {
     const { host, driver } = this.#context
-    this.#joiner = joiner
-    this.#listingCheck = new ListingCheck({ host, driver, swim: this.#context.started().swim, joiner })
+    this.#retryJoin = retryJoin
+    this.#confirmation = new JoinConfirmation({ host, driver, swim: this.#context.started().swim, retryJoin })
   }
 
   /** See `Membership.join`. */
@@ -62,11 +62,11 @@ export class Joining {
       await lifecycle.start()
       signal?.throwIfAborted()
       if (lifecycle.status !== 'running') throw new ClosedError('this Membership was closed while joining')
-      const joiner = this.#joiner as Joiner
-      const result = await joiner.join(checkedSeeds, required, signal)
-      if (result.joined.length > 0 || !this.#context.started().hasPeers() || joiner.search.isLooking)
-        log.joined(this.#context.started().local.address, result.joined, joiner.search.hasOtherSeeds)
-      await this.#listingCheck?.check(result.joined, required, signal)
+      const retryJoin = this.#retryJoin as RetryJoin
+      const result = await retryJoin.join(checkedSeeds, required, signal)
+      if (result.joined.length > 0 || !this.#context.started().hasPeers() || retryJoin.bootstrap.isLooking)
+        log.joined(this.#context.started().local.address, result.joined, retryJoin.bootstrap.hasOtherSeeds)
+      await this.#confirmation?.check(result.joined, required, signal)
       return result
     } catch (error) {
       if (!(error instanceof ClosedError)) throw error
@@ -83,15 +83,15 @@ export class Joining {
 
   /** Called when this member has joined in the background, with the seeds that have answered. */
   joinedLater(seeds: readonly string[]): void {
-    this.#listingCheck?.checkLater(seeds)
+    this.#confirmation?.checkLater(seeds)
   }
 
   memberJoined(): void {
-    this.#joiner?.search.memberJoined()
+    this.#retryJoin?.bootstrap.memberJoined()
   }
 
   close(): void {
-    this.#joiner?.close()
-    this.#listingCheck?.close()
+    this.#retryJoin?.close()
+    this.#confirmation?.close()
   }
 }

@@ -21,7 +21,7 @@ import type { Driver } from '../../driver/driver.ts'
 import { type Host, throwLater } from '../../driver/host.ts'
 import type { Swim } from '../../swim/swim.ts'
 import { type Address, parseAddress } from '../../wire/address.ts'
-import type { Joiner } from './retry-join.ts'
+import type { RetryJoin } from './retry-join.ts'
 
 /** While this member takes over its name from another process, it pauses this long before the first push/pull. The
  *  pause doubles after each push/pull. */
@@ -39,19 +39,19 @@ const WATCH_MS = 300
 /** During a pause, this member checks at this interval whether another member lists it. */
 const CHECK_MS = 100
 
-export interface ListingCheckSetup {
+export interface JoinConfirmationSetup {
   readonly host: Pick<Host, 'defer'>
   readonly driver: Pick<Driver, 'ask' | 'command' | 'schedule' | 'warn' | 'now'>
   readonly swim: Pick<Swim, 'self' | 'state' | 'nameOwner' | 'isListed' | 'hasPeers' | 'keepName'>
-  readonly joiner: Pick<Joiner, 'contact'>
+  readonly retryJoin: Pick<RetryJoin, 'contact'>
 }
 
-export class ListingCheck {
-  readonly #setup: ListingCheckSetup
+export class JoinConfirmation {
+  readonly #setup: JoinConfirmationSetup
   readonly #closing = new AbortController()
   #waiting: Promise<void> | undefined
 
-  constructor(setup: ListingCheckSetup) {
+  constructor(setup: JoinConfirmationSetup) {
     this.#setup = setup
   }
 
@@ -163,7 +163,7 @@ export class ListingCheck {
 
   /** Makes a push/pull. Returns false if it has failed. */
   async #contact(address: Address): Promise<boolean> {
-    return (await this.#setup.joiner.contact(address)) === undefined
+    return (await this.#setup.retryJoin.contact(address)) === undefined
   }
 
   /** Waits for `ms`, or until another member lists this member. */

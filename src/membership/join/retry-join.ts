@@ -29,7 +29,7 @@ import type { Serf } from '../../serf/serf.ts'
 import { localCauseOf, tcpAdvice } from '../../swim/network-advice.ts'
 import type { RequestFailure } from '../../swim/state.ts'
 import { Address, type Cidr, isIpv4, isWildcard, parseAddress } from '../../wire/address.ts'
-import { Search, type SearchSetup, whyKeepLooking } from './bootstrap.ts'
+import { Bootstrap, type BootstrapSetup, whyKeepLooking } from './bootstrap.ts'
 import { contactSeeds, type JoinResult, leadOnlyHere, type Seeds, type SeedsRound, type SeedsSetup } from './seeds.ts'
 
 const trace = tracer('join')
@@ -76,7 +76,7 @@ const KEY_ADVICE: ReadonlyMap<SeedFailure['detail'], string> = new Map([
   ['no-remote-key', "this member has a secretKey, but the seed doesn't"],
 ])
 
-export interface JoinerSetup extends SearchSetup {
+export interface RetryJoinSetup extends BootstrapSetup {
   readonly host: Pick<Host, 'resolve' | 'ownAddresses' | 'defer'>
   readonly driver: Pick<Driver, 'ask' | 'command' | 'schedule' | 'after' | 'warn' | 'now'>
   readonly serf: Pick<Serf, 'hasPeers' | 'hasMetCluster' | 'member' | 'nameAt' | 'address'>
@@ -122,9 +122,9 @@ interface Round {
   onJoined?(soFar: SeedsRound): void
 }
 
-export class Joiner {
-  readonly search: Search
-  readonly #setup: JoinerSetup
+export class RetryJoin {
+  readonly bootstrap: Bootstrap
+  readonly #setup: RetryJoinSetup
   /** The rounds in progress. `close` aborts them. */
   readonly #rounds = new Set<AbortController>()
   /** The seeds of the latest join. */
@@ -132,10 +132,10 @@ export class Joiner {
   /** The members in the snapshot. */
   readonly #snapshotSeeds: SeedGroup
 
-  constructor(setup: JoinerSetup) {
+  constructor(setup: RetryJoinSetup) {
     this.#setup = setup
     this.#snapshotSeeds = newGroup([...setup.knownPeers.keys()])
-    this.search = new Search(setup)
+    this.bootstrap = new Bootstrap(setup)
   }
 
   /** Contacts the members in the snapshot in the background. */
@@ -149,7 +149,7 @@ export class Joiner {
    *  @throws ClosedError, the signal's reason, or JoinError if `isRequired` is set and no seed answers */
   join(seeds: Seeds, isRequired: boolean, signal?: AbortSignal): Promise<JoinResult> {
     const { host, driver, random, isRunning } = this.#setup
-    if (hasSeeds(seeds)) this.search.seedsAdded()
+    if (hasSeeds(seeds)) this.bootstrap.seedsAdded()
     return new Promise((resolve, reject) => {
       let hasResolved = false
       const group = newGroup(seeds)
@@ -239,10 +239,10 @@ export class Joiner {
   }
 
   #roundEnded(group: SeedGroup, round: SeedsRound): void {
-    if (group === this.#joinSeeds) this.search.roundEnded(round)
+    if (group === this.#joinSeeds) this.bootstrap.roundEnded(round)
     // An address from the snapshot may belong to another cluster by now, so a rejection there doesn't count.
-    else if (!this.search.hasOtherSeeds)
-      this.search.roundEnded({ ...round, failed: round.failed.filter(isNoRejection) })
+    else if (!this.bootstrap.hasOtherSeeds)
+      this.bootstrap.roundEnded({ ...round, failed: round.failed.filter(isNoRejection) })
     this.#storeResult(group, round)
   }
 
@@ -259,7 +259,7 @@ export class Joiner {
   /** Returns when to contact the seeds again. The result depends on the current member list. */
   #nextRoundAt(group: SeedGroup): number {
     const { found, retryMs, contactedAt, jitter, answersElsewhere } = group
-    if (!this.#setup.serf.hasPeers() || this.search.isLooking) return contactedAt + jitter * retryMs
+    if (!this.#setup.serf.hasPeers() || this.bootstrap.isLooking) return contactedAt + jitter * retryMs
     // If other members are present, the members in the snapshot are not contacted, because they may have been removed
     // since.
     if (group === this.#snapshotSeeds) return Number.POSITIVE_INFINITY
@@ -288,8 +288,8 @@ export class Joiner {
       (round) => {
         if (!isCurrent()) return
         // In a cluster, a seed that fails may have been restarted or removed on purpose, so that's no reason to warn.
-        const isOutside = () => this.search.isLooking || !serf.hasPeers()
-        const objection = this.search.isLooking && group === this.#joinSeeds ? whyKeepLooking(round) : undefined
+        const isOutside = () => this.bootstrap.isLooking || !serf.hasPeers()
+        const objection = this.bootstrap.isLooking && group === this.#joinSeeds ? whyKeepLooking(round) : undefined
         if (objection !== undefined || (wasAlone && round.joined.length === 0 && round.failed.length > 0)) {
           const failures = round.failed.toSorted((one, other) => +isNoRejection(one) - +isNoRejection(other))
           void this.#joinError(failures.slice(0, MAX_REPORTED)).then(({ message }) => {
@@ -314,8 +314,8 @@ export class Joiner {
           driver.warn('join-failed', `no seed points to another process: ${seeds.join(', ')}. ${advice}`)
         }
         if (wasAlone && serf.hasPeers()) onJoined(round.joined)
-        const longestMs = this.search.isLooking ? SEARCH_RETRY_MS : serf.hasPeers() ? SPLIT_RETRY_MS : LAST_RETRY_MS
-        const isInCluster = !this.search.isLooking && this.#isAnyPresent(round.found)
+        const longestMs = this.bootstrap.isLooking ? SEARCH_RETRY_MS : serf.hasPeers() ? SPLIT_RETRY_MS : LAST_RETRY_MS
+        const isInCluster = !this.bootstrap.isLooking && this.#isAnyPresent(round.found)
         group.retryMs = isInCluster ? FIRST_RETRY_MS : Math.min(2 * group.retryMs, longestMs)
         this.#roundEnded(group, round)
       },
@@ -350,7 +350,7 @@ export class Joiner {
     const abort = (): void => controller.abort(signal?.reason)
     signal?.addEventListener('abort', abort, { once: true })
     this.#rounds.add(controller)
-    this.search.roundStarted()
+    this.bootstrap.roundStarted()
     // Announces a join if the application has called `join`, or if no other member is present. Like Serf, announces
     // nothing to members from the snapshot (serf-behaviour §24, §28).
     const announce = group !== this.#snapshotSeeds && (onJoined !== undefined || !serf.hasPeers())
@@ -370,10 +370,10 @@ export class Joiner {
         // `join` contacts seeds until one answers, even if this member already knows other members.
         if (!hasAnswered && (onJoined !== undefined || !serf.hasPeers())) return true
         // Any seed that's skipped could be the one that rejects this member.
-        if (this.search.isLooking) return !addresses.every((address) => this.#isAnyPresent([address]))
+        if (this.bootstrap.isLooking) return !addresses.every((address) => this.#isAnyPresent([address]))
         return !this.#isAnyPresent(addresses) && ++missing <= MAX_MISSING
       },
-      isLooking: () => this.search.isLooking,
+      isLooking: () => this.bootstrap.isLooking,
       onJoined: (soFar) => {
         if (!isRunning()) return
         signal?.removeEventListener('abort', abort)
@@ -394,7 +394,7 @@ export class Joiner {
       const round = await contactSeeds(seeds, setup, controller.signal)
       trace('%d seeds answered, %d failed', round.joined.length, round.failed.length)
       const leadsNowhere = round.joined.length === 0 && round.failed.every(({ reason }) => reason === 'no-members')
-      if (leadsNowhere && group !== this.#snapshotSeeds && hasSeeds(seeds)) this.search.seedsLeadNowhere()
+      if (leadsNowhere && group !== this.#snapshotSeeds && hasSeeds(seeds)) this.bootstrap.seedsLeadNowhere()
       return round
     } finally {
       this.#rounds.delete(controller)

@@ -4,7 +4,7 @@ import { ClosedError, JoinError, TimeoutError } from '../../../../src/base/error
 import { Random } from '../../../../src/base/random.ts'
 import { TimerQueue } from '../../../../src/base/timer-queue.ts'
 import type { JoinOptions } from '../../../../src/membership/join/join-api.ts'
-import { Joiner, type JoinerSetup } from '../../../../src/membership/join/retry-join.ts'
+import { RetryJoin, type RetryJoinSetup } from '../../../../src/membership/join/retry-join.ts'
 import type { JoinResult, Seeds } from '../../../../src/membership/join/seeds.ts'
 import type { Member, MemberState } from '../../../../src/serf/members.ts'
 import type { PushPullDone } from '../../../../src/swim/state.ts'
@@ -155,7 +155,7 @@ describe('the members in the snapshot', () => {
   it('contacts them by name and without a join message, until another member is present', async () => {
     const harness = new Harness([], { knownPeers })
     harness.answers = () => false
-    harness.joiner.rejoin()
+    harness.retryJoin.rejoin()
     await harness.run(100_000)
     assert.ok(harness.contacted.length >= 5 * knownPeers.size)
     assert.ok(harness.contacted.every(({ key, name }) => name === knownPeers.get(key)))
@@ -176,7 +176,7 @@ describe('the members in the snapshot', () => {
   it('contacts only eight more of them after a join has found another member, because many can be dead', async () => {
     const harness = new Harness([], { knownPeers })
     harness.answers = () => undefined
-    harness.joiner.rejoin()
+    harness.retryJoin.rejoin()
     await harness.run(10)
     harness.setState('10.9.9.9:1', 'alive')
     for (let id = 1; id <= 20; id++) {
@@ -234,7 +234,7 @@ describe('after the first seed has answered', () => {
     const harness = new Harness([])
     await joinFirst(harness)
     harness.isRunning = false
-    harness.joiner.close()
+    harness.retryJoin.close()
     await harness.run(3_600_000)
     assert.deepEqual([harness.contacted.length, harness.thrown], [2, []])
   })
@@ -345,16 +345,16 @@ describe('the search for other members', () => {
   it('ends with the first round after 15 s', async () => {
     const harness = new Harness([])
     harness.answers = () => false
-    assert.equal(harness.joiner.search.isLooking, false, 'there are no seeds')
+    assert.equal(harness.retryJoin.bootstrap.isLooking, false, 'there are no seeds')
     await harness.join(['10.0.0.2'])
     await harness.run(14_999)
-    assert.equal(harness.joiner.search.isLooking, true)
+    assert.equal(harness.retryJoin.bootstrap.isLooking, true)
     harness.answers = () => undefined
     await harness.run(3001)
-    assert.equal(harness.joiner.search.isLooking, true, 'the seed can still answer')
+    assert.equal(harness.retryJoin.bootstrap.isLooking, true, 'the seed can still answer')
     harness.end(harness.contacted.length, 'refused')
     await flush()
-    assert.equal(harness.joiner.search.isLooking, false)
+    assert.equal(harness.retryJoin.bootstrap.isLooking, false)
   })
 
   it('does not end while a name does not resolve', async () => {
@@ -362,7 +362,7 @@ describe('the search for other members', () => {
     harness.answers = () => false
     void harness.join(['10.0.0.2', 'slow'])
     await harness.run(300_000)
-    assert.equal(harness.joiner.search.isLooking, true)
+    assert.equal(harness.retryJoin.bootstrap.isLooking, true)
   })
 
   it('is not extended by another join, and does not end with a join that rejects', async () => {
@@ -372,9 +372,9 @@ describe('the search for other members', () => {
       await assert.rejects(harness.join(['10.0.0.2'], REQUIRED), JoinError)
       await harness.run(5000)
     }
-    assert.equal(harness.joiner.search.isLooking, true)
+    assert.equal(harness.retryJoin.bootstrap.isLooking, true)
     await harness.join(['10.0.0.2'])
-    assert.equal(harness.joiner.search.isLooking, false)
+    assert.equal(harness.retryJoin.bootstrap.isLooking, false)
   })
 })
 
@@ -385,7 +385,7 @@ describe('time limits', () => {
       [['slow'], 10_000, 'slow'],
       [() => never, 30_000, '(seeds function)'],
     ] as const) {
-      const joined = harness.joiner.join(seeds, false)
+      const joined = harness.retryJoin.join(seeds, false)
       let isDone = false
       void joined.then(() => {
         isDone = true
@@ -405,10 +405,10 @@ describe('close', () => {
   it('rejects a join in progress, and ignores later results of push/pulls', async () => {
     const harness = new Harness([])
     harness.answers = () => undefined
-    const joined = harness.joiner.join(['10.0.0.2'], false)
+    const joined = harness.retryJoin.join(['10.0.0.2'], false)
     await flush()
     harness.isRunning = false
-    harness.joiner.close()
+    harness.retryJoin.close()
     await assert.rejects(joined, ClosedError)
     harness.end(1, undefined)
     harness.end(77, 'of another push/pull')
@@ -428,7 +428,7 @@ async function flush(): Promise<void> {
   for (let turn = 0; turn < 60; turn++) await undefined
 }
 
-/** A joiner with a simulated member list, clock and seeds. */
+/** A `RetryJoin` with a simulated member list, clock and seeds. */
 class Harness {
   now = 1000
   isRunning = true
@@ -442,7 +442,7 @@ class Harness {
   answers: (key: string) => boolean | undefined = () => true
   /** Whether an address acks a ping over UDP. */
   acksUdp: (key: string | undefined) => boolean = () => false
-  readonly joiner: Joiner
+  readonly retryJoin: RetryJoin
   /** The functions that end the push/pulls. */
   readonly #ends: PushPullDone[] = []
   #timers = 0
@@ -500,9 +500,9 @@ class Harness {
       ownAddresses: () => (more.own ?? []).map((text) => parseIp(text) as Uint8Array),
       defer: (task: () => void) => void this.thrown.push(task),
     }
-    this.joiner = new Joiner({
+    this.retryJoin = new RetryJoin({
       host,
-      driver: driver as unknown as JoinerSetup['driver'],
+      driver: driver as unknown as RetryJoinSetup['driver'],
       serf,
       random: new Random(1),
       bound: address(more.bound ?? OWN),
@@ -523,7 +523,7 @@ class Harness {
   /** Also waits for the other seeds, if they answer. */
   async join(seeds: Seeds, options: JoinOptions = {}): Promise<JoinResult> {
     const { signal, required = false } = options
-    const result = await this.joiner.join(seeds, required, signal)
+    const result = await this.retryJoin.join(seeds, required, signal)
     await flush()
     return result
   }
