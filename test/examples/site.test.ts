@@ -31,7 +31,7 @@ test('the search finds the right page', { timeout: 600_000 }, async (t) => {
   const server = spawn('node_modules/.bin/vitepress', ['preview', '--port', PORT], { cwd: SITE, stdio: 'ignore' })
   t.after(() => server.kill())
   const url = `http://127.0.0.1:${PORT}/`
-  while (!(await fetch(url).catch(() => undefined))) await wait(100)
+  for (; !(await fetch(url).catch(() => undefined)); await wait(100)) assert.equal(server.exitCode, null)
 
   const open = await startBrowser(t)
   for (const [search, wanted] of Object.entries(SEARCHES)) {

@@ -1,3 +1,4 @@
+// Runs the first program of docs/guide/one-per-key.md with PostgreSQL, each instance in its own network namespace.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'

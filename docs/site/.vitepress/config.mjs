@@ -24,6 +24,12 @@ export default defineConfig({
   outDir: 'build/site',
   cacheDir: 'build/cache',
   markdown: {
+    // Doc comments cite pages by their path in the package.
+    config: (md) =>
+      md.core.ruler.before('normalize', 'cited-pages', (state) => {
+        if (state.env.relativePath?.startsWith('api/'))
+          state.src = state.src.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
+      }),
     // GitHub's anchors, so that one link works in both places.
     anchor: {
       slugify: (text) =>

@@ -15,10 +15,9 @@ import { examplesPlace } from '../support.ts'
 const PORTS = [3651, 3652, 3653] as const
 const LIMIT = { timeout: 300_000 }
 
-/** Runs the first program of a page on each port. */
-async function start(t: TestContext, page: string, env = process.env) {
+/** Runs the first program of a page on each port, saved under the name that the page gives. */
+async function start(t: TestContext, page: string, file: string, env = process.env) {
   const place = await examplesPlace()
-  const file = 'rooms.mts'
   writeFileSync(join(place, file), codeIn(page, 'ts', { '7946-7977': '7650-7659' }))
   const run = (port: number) => {
     const child = spawn(process.execPath, ['--import', 'tsx', file, `${port}`], { cwd: place, env, stdio: 'ignore' })
@@ -49,7 +48,7 @@ test(
   'WebSockets: clients on all instances share a room, and are disconnected by a rolling restart',
   LIMIT,
   async (t) => {
-    const { restart } = await start(t, 'recipes/websocket-rooms.md')
+    const { restart } = await start(t, 'recipes/websocket-rooms.md', 'rooms.mjs')
     const meet = async (): Promise<WebSocket[]> => {
       const clients = PORTS.map((port) => new WebSocket(`ws://127.0.0.1:${port}/rooms/test`))
       await Promise.all(clients.map((client) => once(client, 'open')))
@@ -68,7 +67,7 @@ test(
 test('rooms in PostgreSQL: no confirmed line is lost in a restart, a kill or a freeze', LIMIT, async (t) => {
   const { env, query } = await startPostgres(t)
   await query(/\/\/ (CREATE TABLE .*)/.exec(codeIn('guide/one-per-key.md'))![1]!)
-  const { restart, signal } = await start(t, 'guide/one-per-key.md', env)
+  const { restart, signal } = await start(t, 'guide/one-per-key.md', 'rooms.mts', env)
   const request = (port: number, room: number, init?: RequestInit) =>
     fetch(`http://127.0.0.1:${port}/rooms/r${room}`, { ...init, signal: AbortSignal.timeout(2000) }).catch(
       () => undefined,
