@@ -17,12 +17,13 @@ export interface Advertised {
 }
 
 /** Returns the ranges of addresses that members may have, or `undefined` if all addresses are allowed. Without
- *  `allowedCidrs` or a secret key, only private addresses and those of this machine are allowed. */
+ *  `allowedCidrs`, a member that accepts plain text allows only private addresses and those of its machine. */
 export function allowedRanges(
-  { allowedCidrs, keyring, keyringPath, advertise, bind }: ResolvedOptions,
+  { allowedCidrs, keyring, keyringPath, verifyIncoming, advertise, bind }: ResolvedOptions,
   host: Pick<Host, 'ownAddresses'>,
 ): readonly Cidr[] | undefined {
-  if (allowedCidrs !== undefined || keyring !== undefined || keyringPath !== undefined) return allowedCidrs
+  const requiresKey = verifyIncoming && (keyring !== undefined || keyringPath !== undefined)
+  if (allowedCidrs !== undefined || requiresKey) return allowedCidrs
   const own = [...host.ownAddresses(), advertise?.ip ?? bind.ip].map(shortestIp)
   return [...NOT_PUBLIC, ...own.filter((ip) => kindOf(ip) === 'public').map((ip) => ({ ip, bits: 8 * ip.length }))]
 }

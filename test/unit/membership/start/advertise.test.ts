@@ -67,6 +67,10 @@ describe('allowedRanges', () => {
     assert.equal(whyOutside(allowedRanges(resolveOptions({}), host), mapped), undefined, 'an IPv4 address in 16 bytes')
   })
 
+  it('D-14: contain no public address while a member with a key still accepts plain text', () => {
+    assert.deepEqual(allowed({ secretKey: new Uint8Array(32), verifyIncoming: false }, PUBLIC), [])
+  })
+
   it('contain all addresses if there is a key, and those of allowedCidrs if it is set', () => {
     assert.deepEqual(allowed({ secretKey: new Uint8Array(32) }, PUBLIC), PUBLIC)
     assert.deepEqual(allowed({ keyringPath: 'keys.json' }, PUBLIC), PUBLIC)
