@@ -13,7 +13,7 @@ import { encodePushPull, encodeSwimMessage } from '../wire/messages/swim-message
 import { decodeTags } from '../wire/messages/tags.ts'
 import { decodePacket, encodePacket, type WireSecurity } from '../wire/packet.ts'
 import { encodeStream, StreamReader } from '../wire/stream.ts'
-import { type PushPull, SwimType, WireState } from '../wire/types.ts'
+import { type PushPull, WireState } from '../wire/types.ts'
 
 /** A member in the list of another member. */
 export interface ListedMember {
@@ -87,16 +87,14 @@ export function readList(to: Address, security: WireSecurity, signal?: AbortSign
       else end(error.syscall === 'connect' ? 'no-connection' : 'closed')
     })
     socket.on('close', () => end('closed'))
-    let firstByte: number | undefined
     socket.on('data', (chunk) => {
-      firstByte ??= chunk[0]
       try {
         const message = reader.push(chunk)?.message
         if (message !== undefined) end(message.type === 'push-pull' ? listOf(message) : 'invalid')
       } catch (error) {
         if (!(error instanceof DecryptError)) end('invalid')
-        else if (security.keyring === undefined) end('encrypted')
-        else end(firstByte === SwimType.encrypt ? 'wrong-key' : 'not-encrypted')
+        else if (error.reason === 'no-local-key') end('encrypted')
+        else end(error.reason === 'no-remote-key' ? 'not-encrypted' : 'wrong-key')
       }
     })
   })

@@ -91,7 +91,7 @@ export class Wiring implements Context {
     this.readiness = new Readiness({
       // After a timeout, gossip continues. A failed start reports its error itself.
       setTag: (value) => void this.tags.change({ [READY_TAG]: value }).catch(() => {}),
-      changed: (isReady) => this.log.readinessChanged(isReady),
+      changed: (isReady) => this.log.readinessChanged(isReady, this.lifecycle.status === 'leaving'),
       hasRunningTasks: () => this.ownership.tasks.isAnyRunning,
       abortTasks: () => this.ownership.tasks.abort(),
     })

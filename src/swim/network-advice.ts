@@ -14,7 +14,7 @@ const FAULTS: ReadonlyMap<unknown, TcpFault> = new Map([
 
 /** Classifies the argument of `StreamHandlers.closed` by its system error code. */
 export function faultOf(error: Error | undefined): TcpFault | undefined {
-  return error === undefined ? 'closed' : FAULTS.get(Object(error.cause ?? error).code)
+  return error === undefined ? 'closed' : (FAULTS.get(Object(error).code) ?? FAULTS.get(Object(error.cause).code))
 }
 
 /** Why a running member closes a connection immediately. */
@@ -35,7 +35,7 @@ export function tcpAdvice(fault: TcpFault | KeyMismatch | undefined): string {
   return 'open the TCP port on both machines'
 }
 
-/** Returns the cause of a failed connection if it can only be in this process or on this machine. */
+/** Returns why a connection failed, if the cause must be local to this process or machine. */
 export function localCauseOf(fault: TcpFault | KeyMismatch | undefined): string | undefined {
   if (fault === 'too-many-files')
     return "this process has too many open files: it's leaking files or sockets, or 'ulimit -n' is too low"

@@ -27,8 +27,7 @@ export default defineConfig({
     // Doc comments cite pages by their path in the package.
     config: (md) =>
       md.core.ruler.before('normalize', 'cited-pages', (state) => {
-        if (state.env.relativePath?.startsWith('api/'))
-          state.src = state.src.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
+        if (state.env.relativePath?.startsWith('api/')) state.src = state.src.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
       }),
     // GitHub's anchors, so that one link works in both places.
     anchor: {

@@ -71,7 +71,7 @@ const SEARCH_RETRY_MS = 2000
 
 /** What is wrong with the keys, if a push/pull fails because of encryption. */
 const KEY_ADVICE: ReadonlyMap<SeedFailure['detail'], string> = new Map([
-  ['wrong-key', "this member's secretKey doesn't match the cluster's"],
+  ['wrong-key', 'this member and the seed have different secret keys'],
   ['no-local-key', 'the cluster is encrypted, so set secretKey'],
   ['no-remote-key', "this member has a secretKey, but the seed doesn't"],
 ])
