@@ -53,7 +53,8 @@ type Request =
 
 /** Another running member with objects of this kind. If it's declared dead and returns, it's a new `Peer`. */
 interface Peer {
-  member: Member
+  /** As it was when they met, so only its name is current. */
+  readonly member: Member
   readonly lists: Lists
   /** Random, so the peer can tell when this member has restarted, or has declared it dead and met it again. */
   readonly token: number
@@ -150,12 +151,8 @@ export class Directory {
   }
 
   #update(members: readonly Member[]): void {
-    const running = new Map(members.map((member) => [member.name, member]))
-    for (const member of members) {
-      const peer = this.#peers.get(member.name)
-      if (peer === undefined) this.#meet(member)
-      else peer.member = member
-    }
+    const running = new Set(members.map(({ name }) => name))
+    for (const member of members) if (!this.#peers.has(member.name)) this.#meet(member)
     for (const [name, peer] of this.#peers) if (!running.has(name) && !peer.isDisputed) void this.#forget(peer)
     this.#peersChanged()
   }
