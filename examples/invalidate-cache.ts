@@ -1,18 +1,18 @@
-// Each instance has a cache in memory. If one of them changes a record, all others remove it from their cache.
+// Each instance has an in-memory cache. When one changes a record, they all evict it.
 //
 //   npx tsx examples/invalidate-cache.ts
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Membership } from 'rollcall'
 
 const SEEDS = ['127.0.0.1:7951', '127.0.0.1:7952', '127.0.0.1:7953']
-/** An instance can miss an event, although this is rare. So a record stays in the cache for at most this time. */
+/** Entries also expire, because an instance can occasionally miss an event. */
 const MAX_AGE_MS = 60_000
 
 const records = new Map([['user:42', 'Ada']])
 const database = {
   async read(key: string): Promise<string | undefined> {
     const value = records.get(key)
-    await sleep(20) // the time until the response arrives
+    await sleep(20) // simulated latency
     return value
   },
   async write(key: string, value: string): Promise<void> {
@@ -27,7 +27,7 @@ class Users {
   constructor(cluster: Membership) {
     this.#cluster = cluster
     cluster.onEvent('user-changed', (key) => this.#cache.delete(key))
-    // After a long pause of this process, events can be missing.
+    // Either warning means this instance may have missed events.
     cluster.on('warning', ({ code }) => {
       if (code === 'local-pause' || code === 'events-missed') this.#cache.clear()
     })
@@ -36,17 +36,17 @@ class Users {
   read(key: string): Promise<string | undefined> {
     const cached = this.#cache.get(key)
     if (cached !== undefined && cached.until > Date.now()) return cached.value
-    // The cache holds the promise, not the value. So an event that arrives during the read removes the old record too.
+    // Cache the promise, not the value, so an event that arrives mid-read still evicts the stale record.
     const value = database.read(key)
     this.#cache.set(key, { value, until: Date.now() + MAX_AGE_MS })
-    value.catch(() => this.#cache.delete(key)) // The next call tries again.
+    value.catch(() => this.#cache.delete(key)) // Don't cache failures.
     return value
   }
 
   async write(key: string, value: string): Promise<void> {
     await database.write(key, value)
-    // This instance receives the event at once. The others receive it within about 0.2 seconds, which can be after
-    // `sendEvent` has resolved.
+    // This instance gets the event immediately. Peers usually get it within about 0.2 seconds, which can be after
+    // `sendEvent` resolves.
     await this.#cluster.sendEvent('user-changed', key)
   }
 }

@@ -1,24 +1,24 @@
-// With this cache handler of Next.js, `revalidateTag` and `revalidatePath` reach all replicas. Each replica keeps its own
-// cache. Tried with Next.js 16.5.3, also with `'use cache'`. Copy the file into your app, and name it in next.config.mjs:
+// A Next.js cache handler that makes `revalidateTag` and `revalidatePath` reach every replica. Each replica keeps its
+// own cache. Copy this file into your app and add it to next.config.mjs:
 //
 //   export default { cacheHandler: `${import.meta.dirname}/next-cache-handler.cjs` }
 //
-// Set `SEEDS` to the addresses of some replicas, such as 10.0.0.2,10.0.0.3, and `label` to the name of your app. A replica
-// can miss an event, although this is rare. So also give your pages a `revalidate` time.
+// Set `SEEDS` to a few replicas' addresses, such as 10.0.0.2,10.0.0.3, and change `label` below to your app's name.
+// A replica can occasionally miss an event, so give your pages a `revalidate` time too.
 
-// The default cache of Next.js. Its path is not documented, so it can change with a new version.
+// Next.js's default cache. The path is undocumented, so an upgrade may break it.
 const FileSystemCache = require('next/dist/server/lib/incremental-cache/file-system-cache').default
 const { Membership } = require('rollcall')
 
-// Next.js loads this file with the first request. `replayOnJoin` then also brings the recent events from before, so only
-// the first page can be old.
+// Next.js doesn't load this file until the first request. `replayOnJoin` catches up on recent events, so only that
+// first page can be stale.
 const cluster = new Membership({ bind: '[::]:7946-7977', label: 'my-app', replayOnJoin: true, logger: console })
 const cache = new FileSystemCache({})
 const revalidate = ({ tags = [], durations }) => cache.revalidateTag(tags, durations)
 cluster.onEvent('revalidate', revalidate)
 cluster.onMessage('revalidate', revalidate)
 if (process.env.NEXT_PHASE !== 'phase-production-build') {
-  process.on('SIGTERM', () => cluster.leave()) // Next.js ends the process.
+  process.on('SIGTERM', () => cluster.leave()) // Next.js exits the process for us.
   cluster.join((process.env.SEEDS ?? '').split(',')).catch(console.error)
 }
 
@@ -33,7 +33,7 @@ module.exports = class extends FileSystemCache {
         await cluster.sendEvent('revalidate', change)
       } catch (error) {
         if (error.code !== 'ERR_SIZE') throw error
-        // A long path does not fit into an event. A message can be longer, but replicas that join later do not get it.
+        // A long path won't fit in an event. Messages can be larger, but aren't replayed to replicas that join later.
         await cluster.sendToAll('revalidate', change)
       }
     }

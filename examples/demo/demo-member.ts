@@ -1,5 +1,4 @@
-// Starts a member of the demo as a child process, which runs member.ts or serf-agent.ts. Sends commands to the member,
-// and receives its reports.
+// Runs a demo member (member.ts or serf-agent.ts) as a child process, sends it commands and receives its reports.
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 
@@ -14,7 +13,7 @@ export interface MemberView {
 /** A message from a child process. */
 export type Report =
   | { readonly kind: 'listening'; readonly address: string; readonly pid: number }
-  /** The state of another member has changed. `text` describes the change. */
+  /** A peer changed state, as described in `text`. */
   | {
       readonly kind: 'change'
       readonly text: string
@@ -23,17 +22,17 @@ export type Report =
     }
   | { readonly kind: 'warning'; readonly text: string }
 
-/** A message to a child process. After `leave` and `close`, it ends. */
+/** A message to a child process. It exits after `leave` or `close`. */
 export type Command = { readonly action: 'join'; readonly seed: string } | { readonly action: 'leave' | 'close' }
 
 export class DemoMember {
   readonly name: string
   isListening = false
-  /** The other members as this one sees them, by name. */
+  /** This member's view of its peers, by name. */
   readonly views = new Map<string, MemberView>()
-  /** The exit code of the process, or the signal that has ended it. */
+  /** The exit code, the signal that killed the process, or a process error. */
   exitCode: number | string | undefined
-  /** False if the end of the process is an error. */
+  /** Whether the process is expected to exit. */
   mayExit = false
   readonly #child: ChildProcess
 
@@ -56,7 +55,7 @@ export class DemoMember {
 
   send(command: Command): void {
     if (command.action !== 'join') this.mayExit = true
-    // An error means that the process has ended, which `exitCode` shows.
+    // An error means the process has exited, and `exitCode` already reports that.
     this.#child.send(command, () => {})
   }
 

@@ -1,4 +1,4 @@
-// A member of the demo. Reports to main.ts what it sees, and executes the commands of main.ts.
+// A demo member. It reports what it sees to main.ts and runs the commands it's sent.
 // Arguments: name, role, address.
 import { type MemberEvent, Membership } from 'rollcall'
 import type { Command, Report } from './demo-member.ts'
@@ -25,9 +25,9 @@ process.on('message', (command: Command) => {
     if (membership.status === 'running') report({ kind: 'warning', text: String(error) })
   })
 })
-// The demo has ended.
+// main.ts has exited.
 process.once('disconnect', () => process.exit(1))
-// Ctrl+C sends SIGINT to all processes of the terminal. main.ts handles it.
+// Ctrl+C sends SIGINT to the whole process group. Let main.ts handle it.
 process.on('SIGINT', () => {})
 
 await membership.start()
@@ -49,7 +49,7 @@ async function execute(command: Command): Promise<void> {
     return
   }
   await membership[command.action]()
-  // Only the connection to main.ts keeps this process running.
+  // Only the IPC channel to main.ts is keeping this process alive.
   process.removeAllListeners('disconnect')
   process.disconnect()
 }

@@ -1,5 +1,5 @@
-// Finds ports that are free for UDP and TCP. The ports are below the range that operating systems use for outgoing
-// connections, so a port stays free while its member is down.
+// Finds ports that are free for both UDP and TCP. They're below the ephemeral range, so an outgoing connection can't
+// take a port while its member is down.
 import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ const MIN_PORT = 12_000
 const MAX_PORT = 32_000
 const MAX_ATTEMPTS = 100
 
-/** Returns different addresses of the form `127.0.0.1:port`. */
+/** Returns `count` distinct `127.0.0.1:port` addresses. */
 export async function freeAddresses(count: number): Promise<string[]> {
   const ports = new Set<number>()
   for (let attempt = 0; attempt < MAX_ATTEMPTS && ports.size < count; attempt++) {

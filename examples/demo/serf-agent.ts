@@ -1,12 +1,12 @@
-// The fourth member of the demo: runs `serf agent` as a child process. Reads its member list with `serf members`
-// several times a second, and reports each change to main.ts. The agent ends with this process.
-// Arguments: name, role, address, address for RPC.
+// The demo's fourth member. Runs `serf agent` as a child process, polls `serf members` and reports each change to
+// main.ts. The agent is killed when this process exits.
+// Arguments: name, role, address, RPC address.
 import { execFile, spawn } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { Command, MemberView, Report } from './demo-member.ts'
 
 const POLL_INTERVAL_MS = 100
-/** The number of lines of the agent's log that are shown if it ends unexpectedly. */
+/** How many lines of the agent's log to show if it exits unexpectedly. */
 const LOG_LINES = 10
 
 /** An entry of `serf members -format=json`. */
@@ -32,18 +32,18 @@ agent.once('exit', (code, signal) => fail(`the Serf agent has ended with ${code 
 
 process.on('exit', () => agent.kill('SIGKILL'))
 process.on('SIGTERM', () => process.exit(1))
-// Ctrl+C sends SIGINT to all processes of the terminal. main.ts handles it.
+// Ctrl+C sends SIGINT to the whole process group. Let main.ts handle it.
 process.on('SIGINT', () => {})
 process.on('message', (command: Command) => {
   if (command.action !== 'join') process.exit(0)
   serf('join', command.seed).catch((error: unknown) => report({ kind: 'warning', text: String(error) }))
 })
-// The demo has ended.
+// main.ts has exited.
 process.once('disconnect', () => process.exit(1))
 if (!process.connected) process.exit(1)
 
 for (let isListening = false; ; ) {
-  // This fails until the agent listens.
+  // Fails until the agent is listening.
   const members = await listMembers().catch(() => [])
   if (members.length > 0 && !isListening) {
     isListening = true

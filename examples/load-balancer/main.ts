@@ -1,6 +1,5 @@
-// The demonstration: web servers come, leave and crash while HAProxy gets 500 requests per second. Ends with an error
-// if a request fails while servers join and leave. Only a crash may cause failed requests. You do not need this file
-// for servers of your own.
+// A demo: web servers join, leave and crash while HAProxy handles 500 requests per second. Only a crash is allowed to
+// fail requests. Any other failure makes this exit with an error. You don't need this file for your own servers.
 //
 //   npx tsx examples/load-balancer/main.ts
 import { fork } from 'node:child_process'
@@ -13,17 +12,17 @@ import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 
 const REQUESTS_PER_SECOND = 500
-/** The first of 30 ports. They are below the range that operating systems use for outgoing connections. */
+/** The first of 30 ports, all below the ephemeral range. */
 const FIRST_PORT = 12_000 + 30 * randomInt(600)
 const HAPROXY = { host: '127.0.0.1', port: FIRST_PORT }
 const RETRY_PORT = FIRST_PORT + 1
 const httpPort = (index: number) => FIRST_PORT + 10 + index
 const gossipAddress = (index: number) => `127.0.0.1:${FIRST_PORT + 20 + index}`
-/** All processes get the same three addresses: those of the balancer and of the first two web servers. */
+/** Every process gets the same three seeds: the balancer and the first two web servers. */
 const SEEDS = [0, 1, 2].map(gossipAddress).join()
 
-// The balancer works in a folder of its own. Its HAProxy listens on two ports. On the first one it does not retry, so that
-// each failure is counted.
+// The balancer runs in a temp directory. Its HAProxy listens on two ports, and doesn't retry on the first, so every
+// failure there is counted.
 const folder = mkdtempSync(join(tmpdir(), 'load-balancer-'))
 const template = readFileSync(join(import.meta.dirname, 'haproxy.cfg.hbs'), 'utf8')
 const withoutRetries = template
@@ -36,7 +35,7 @@ const withRetries = template.replace(':8080', `${HAPROXY.host}:${RETRY_PORT}`)
 writeFileSync(join(folder, 'haproxy.cfg.hbs'), `${withRetries}\n${withoutRetries}`)
 copyFileSync(join(import.meta.dirname, 'reload.sh'), join(folder, 'reload.sh'))
 
-/** A process that this one has started. */
+/** A child process: the balancer or a web server. */
 class Child {
   /** What the process has printed. */
   output = ''
@@ -51,12 +50,12 @@ class Child {
     this.#pid = child.pid as number
   }
 
-  /** The names of the members that this one has found. */
+  /** The names of the peers it has discovered. */
   get found(): Set<string> {
     return new Set(Array.from(this.output.matchAll(/(?:member-join|:\d+,) (\S+) at /g), ([, name = '']) => name))
   }
 
-  /** Also reaches the processes that this one has started. */
+  /** Signals the whole process group. */
   kill(signal: NodeJS.Signals): void {
     killIfRunning(-this.#pid, signal)
   }
@@ -84,16 +83,16 @@ const names = order.map((index) => (index === 0 ? 'balancer' : `server ${index}`
 console.log(`Started ${names.join(', ')}. All see one cluster after ${secondsSince(startedAt)} s.`)
 await until('HAProxy', () => existsSync(join(folder, 'haproxy.pid')))
 
-/** The requests that are sent during one phase. */
+/** The requests sent during one phase. */
 class Phase {
   sent = 0
   served = 0
   failed = 0
-  /** The texts of the responses. Each server has its own. */
+  /** The distinct response bodies, one per server. */
   readonly responses = new Set<string>()
 }
 let phase = new Phase()
-// The sockets time out before HAProxy closes them, so that no request is sent on a socket that is being closed.
+// Time out idle sockets before HAProxy does, so a request never goes out on one that's closing.
 const agent = new Agent({ keepAlive: true, timeout: 500, maxSockets: 50 })
 const loadStartedAt = performance.now()
 let sent = 0
@@ -106,7 +105,7 @@ await endPhase('2 servers')
 
 for (const index of [3, 4, 5, 6]) {
   children[index] = new Child('web-server.ts', index)
-  await wait(100) // Starting a process blocks this one. Without a pause, idle connections could end meanwhile.
+  await wait(100) // Forking blocks the event loop, so pause, or idle connections could close unnoticed.
 }
 await until('responses of 6 servers', () => phase.responses.size === 6)
 await wait(1000)
@@ -154,7 +153,7 @@ function sendRequest(during: Phase): void {
   request.on('error', onFailure)
 }
 
-/** Begins the next phase, and prints the result of this one when all its requests have ended. */
+/** Starts the next phase, then prints this one's results once its requests have finished. */
 async function endPhase(title: string, mayFail = false): Promise<void> {
   const ended = phase
   phase = new Phase()

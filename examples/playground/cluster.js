@@ -1,16 +1,16 @@
-// The cluster that the page shows: five real members on a simulated network, and a job that is due every second.
+// The playground's cluster: five real members on a simulated network, and a job that runs every second.
 import './set-immediate.js'
 import { Cluster } from 'rollcall/sim'
 
 /** Clockwise on the page. */
 export const NAMES = ['web-1', 'web-2', 'web-3', 'web-4', 'web-5']
-/** A busy instance blocks its event loop for this long, again and again. */
+/** A busy instance repeatedly blocks its event loop for this long. */
 const BUSY_MS = 500
-/** At this time, all instances know each other. */
+/** By this time, the cluster has formed. */
 const READY_MS = 4_000
-/** A replay begins this long before the first button was pressed. */
+/** A replay starts this long before the first button press. */
 const LEAD_MS = 2_500
-/** Later buttons are ignored, because a replay first runs until the first button. */
+/** Presses after this time are ignored, because a replay has to fast-forward to the first one. */
 const LONGEST_REPLAY_MS = 3_600_000
 
 /** The instances that ran the job when it was last due. */
@@ -18,14 +18,14 @@ export const owners = new Set()
 /** For each second, the instances that ran the job. */
 export const runs = []
 export const busy = new Set()
-/** The number of instances on the first side of the split network, or 0. */
+/** How many instances are on the first side of the partition, or 0 if there's none. */
 export let splitAt = 0
-/** The last button that was pressed, with the owners before that. */
+/** The last button press, and the owners before it. */
 let last = { sentence: '', owners: '' }
 const pressed = []
 let replay = []
 
-// A link has the seed, and the time of each button that was pressed: #seed=7&5120.5=kill+web-1&9480.5=split
+// A link holds the seed and the time of each button press: #seed=7&5120.5=kill+web-1&9480.5=split
 const [[, seed] = [], ...recorded] = new URLSearchParams(location.hash.slice(1))
 
 export const cluster = new Cluster({
@@ -36,14 +36,14 @@ export const cluster = new Cluster({
 })
 
 const program = document.querySelector('#program').textContent
-/** Runs the program that the page shows. */
+/** Runs the program shown on the page. */
 const runProgram = new Function('Membership', 'addresses', 'setInterval', 'runJob', `(async () => {${program}})()`)
 
 function startInstance({ name, membership, clock }) {
   function Membership() {
     return membership
   }
-  // Calls `task` at each whole second, so that the job is due at the same time on all instances.
+  // Calls `task` on every whole second, so the job is due at the same time on all instances.
   const setInterval = (task) =>
     clock.after((currentSecond() + 1) * 1000 - cluster.now, () => {
       owners.delete(name)
@@ -58,15 +58,15 @@ function startInstance({ name, membership, clock }) {
 }
 
 export function currentSecond() {
-  return Math.floor(cluster.now / 1000 + 1e-9) // the sum of two times can be slightly too small
+  return Math.floor(cluster.now / 1000 + 1e-9) // allows for floating-point error
 }
 
-/** What the buttons do. Each function returns a sentence. A button that is pressed again ends what it has caused. */
+/** The button handlers. Each returns a status sentence, and a second press undoes the first. */
 const ACTIONS = {
   kill(name) {
     busy.delete(name)
     if (!cluster.names.includes(name)) {
-      cluster.restart(name, { joins: false }) // the program joins
+      cluster.restart(name, { joins: false }) // the program calls `join` itself
       return `${name} was restarted.`
     }
     cluster.crash(name)
@@ -94,10 +94,10 @@ const ACTIONS = {
 
 const BUTTONS = ['split', ...NAMES.flatMap((name) => [`kill ${name}`, `busy ${name}`])]
 
-/** Presses one of `BUTTONS`, and ends a replay. */
+/** Presses one of `BUTTONS`, canceling any replay. */
 export function press(button) {
   for (const cancel of replay.splice(0)) cancel()
-  // The job is due at whole milliseconds. At other times, a replay has the same order.
+  // The job runs on whole milliseconds, so press between them to keep the order the same in a replay.
   pressAt(Math.floor(cluster.now) + 1.5, button)
 }
 
@@ -110,12 +110,12 @@ function pressAt(at, button) {
   })
 }
 
-/** The part of a link that repeats this run. */
+/** The URL fragment that replays this run. */
 export function link() {
   return `#${new URLSearchParams([['seed', cluster.seed], ...pressed])}`
 }
 
-/** Starts the instances. The buttons of the link will be pressed again. */
+/** Starts the instances and replays any button presses in the URL. */
 export async function start() {
   await cluster.start(NAMES)
   const steps = recorded.filter(([at, button]) => at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button))
@@ -124,10 +124,10 @@ export async function start() {
   await cluster.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - cluster.now)
 }
 
-/** Returns what has happened, and which instance runs the job. The second sentence is empty until the job is due again
- *  after a button was pressed. */
+/** Returns two sentences: what happened, and who runs the job. After a button press, the second is empty until the job
+ *  is next due. */
 export function sentences() {
-  // In a name, no line ends at the hyphen.
+  // Non-breaking hyphens keep each name on one line.
   return [last.sentence, ownerSentence()].map((sentence) => sentence.replaceAll('-', '\u2011'))
 }
 

@@ -1,16 +1,16 @@
-// Shows the cluster of cluster.js. The buttons of the page call `press`.
+// Renders the cluster from cluster.js. The page's buttons call `press`.
 import { busy, cluster, currentSecond, link, NAMES, owners, press, runs, sentences, splitAt, start } from './cluster.js'
 
-/** The places of the instances, in percent of the width and the height. */
+/** Each instance's position, as a percentage of the width and height. */
 const PLACES = { 'web-1': [27, 13], 'web-2': [73, 13], 'web-3': [83, 52], 'web-4': [50, 87], 'web-5': [17, 52] }
 /** For each value of `splitAt`, the line between the two sides. */
 const CUTS = ['', 'M0 33H50V0', 'M0 33H100', 'M0 33H50V70H100', 'M0 33H50V70H0']
 const SHOWN_SECONDS = 20
-/** How long a packet is shown. On the simulated network, it needs less than a millisecond. */
+/** How long a packet's animation lasts. On the simulated network it takes under a millisecond. */
 const PACKET_MS = 600
-/** The time between two steps of the cluster. Shorter steps would need more of the processor. */
+/** The time between simulation steps. Shorter steps would use more CPU. */
 const STEP_MS = 50
-/** While the page is hidden, the cluster stands still. */
+/** Caps each step, so the cluster doesn't catch up on the time the tab was hidden. */
 const MAX_STEP_MS = 100
 
 await start()
@@ -30,7 +30,7 @@ const cards = NAMES.map((name) => {
   return { name, card, state, killButton, busyButton }
 })
 
-// A line has two halves. Each shows how the instance at its end sees the other one.
+// Each half of a line shows how the instance at that end sees the other one.
 const pairs = NAMES.flatMap((from) => NAMES.filter((to) => to !== from).map((to) => ({ from, to })))
 const halves = pairs.map(({ from, to }) => {
   const [[x1, y1], [x2, y2]] = [PLACES[from], PLACES[to]]
@@ -77,7 +77,7 @@ function draw() {
   shownSecond = second
 }
 
-/** Changes an element only if necessary, because screen readers read a changed sentence. */
+/** Sets a property only if it changed, because screen readers announce every update. */
 function set(element, property, value) {
   if (element[property] !== value) element[property] = value
 }
@@ -97,7 +97,7 @@ function animate(element, frames, duration) {
   return reducedMotion.matches ? undefined : element.animate(frames, duration)
 }
 
-/** Copies the link. If the browser does not allow that, the user can copy the address of the page. */
+/** Copies the link. It's also put in the address bar, in case the browser blocks the clipboard. */
 async function share({ target }) {
   history.replaceState(null, '', link())
   const copied = navigator.clipboard?.writeText(location.href) ?? Promise.reject()
@@ -110,7 +110,7 @@ async function share({ target }) {
 document.onclick = ({ target }) => {
   if (!target.value) return
   press(target.value)
-  find('#share').textContent = 'Copy link' // the last one does not contain this button
+  find('#share').textContent = 'Copy link' // the copied link doesn't include this press
 }
 find('#share').onclick = share
 window.onhashchange = () => location.reload()

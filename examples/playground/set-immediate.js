@@ -1,5 +1,5 @@
-// The simulator runs each task in a `setImmediate` callback. Browsers do not have this function. Messages behave in the
-// same way: between two of them, the browser runs all promise continuations.
+// The simulator runs each task in a `setImmediate` callback, which browsers don't have. A `MessageChannel` works the
+// same way, because the browser drains the microtask queue between messages.
 const tasks = []
 const { port1, port2 } = new MessageChannel()
 port1.onmessage = () => tasks.shift()()

@@ -1,5 +1,5 @@
-// Shows how members react when the link to one of them fails again and again. Prints the transcript of a simulated
-// cluster, then runs it a second time: the same seed gives the same transcript.
+// Shows how members react to a flapping link. Prints a simulated cluster's transcript, then runs it again to show
+// that the same seed gives the same transcript.
 //
 //   npx tsx examples/simulator/flapping-link.ts
 import { parseArgs } from 'node:util'
@@ -8,7 +8,7 @@ import { Cluster, firstDifference } from 'rollcall/sim'
 const { values } = parseArgs({ options: { seed: { type: 'string', default: '7' } } })
 const seed = Number(values.seed)
 
-/** Runs four members for 30 s. In every period of 3 s, m-4 receives nothing for 2 s. Returns the transcript. */
+/** Runs four members for 30 s, while m-4 receives nothing for 2 s out of every 3. Returns the transcript. */
 async function simulate(): Promise<string> {
   const cluster = new Cluster({ seed, latencyMs: { minMs: 1, maxMs: 20 } })
   await cluster.start(4)

@@ -1,5 +1,5 @@
-// HAProxy and two web servers, each in a container with an address and a hostname of its own. Then a server is added, one
-// is stopped, and one is killed. In each container, s6 runs the service, and a program that joins the cluster:
+// Runs HAProxy and two web servers in separate containers, then adds a server, stops one and kills one. In each
+// container, s6 supervises the service and whichever program joins the cluster:
 //
 //   npx tsx examples/load-balancer/containers/main.ts library    the programs that use the library
 //   npx tsx examples/load-balancer/containers/main.ts agent      agent.ts, which runs scripts
@@ -34,17 +34,17 @@ if (engine === undefined) {
 }
 const run = (...words: string[]) => promisify(execFile)(engine, words)
 const names = ['balancer', 'web-1', 'web-2', 'web-3']
-// The option `--rm` removes a container that was killed.
+// Killing a container also removes it, because of `--rm`.
 const cleanUp = `for name in ${names.join(' ')}; do ${engine} kill lab-$name; done; ${engine} network rm --force lab`
 spawnSync('sh', ['-c', cleanUp])
 process.once('exit', () => {
-  spawn('sh', ['-c', cleanUp], { detached: true, stdio: 'ignore' }) // Continues after the end of this process.
+  spawn('sh', ['-c', cleanUp], { detached: true, stdio: 'ignore' }) // Outlives this process.
 })
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit())
 
 async function start(name: string): Promise<void> {
   const options = ['--rm', '--detach', `--name=lab-${name}`, `--hostname=${name}`, '--network=lab']
-  options.push('--network-alias=members') // This name stands for all containers.
+  options.push('--network-alias=members') // This name resolves to every container.
   options.push(`--volume=${process.cwd()}:/project:ro`, '--workdir=/project')
   if (name === 'balancer') options.push('--publish=8080:8080', '--publish=8404:8404')
   const services = name === 'balancer' ? way.balancer : way.web
@@ -59,7 +59,7 @@ async function request(): Promise<void> {
   else failed++
 }
 
-/** Makes a change, and counts the requests of 15 seconds. */
+/** Counts requests for at least 15 seconds while `change` takes effect. */
 async function phase(title: string, change: Promise<unknown>): Promise<void> {
   served = failed = 0
   await Promise.all([change, wait(15_000)])
