@@ -28,7 +28,7 @@ agent.stdout.setEncoding('utf8').on('data', (text: string) => {
   log.splice(0, log.length - LOG_LINES)
 })
 agent.once('error', (error) => fail(error.message))
-agent.once('exit', (code, signal) => fail(`the Serf agent has ended with ${code ?? signal}\n${log.join('\n')}`))
+agent.once('exit', (code, signal) => fail(`the Serf agent exited with ${code ?? signal}\n${log.join('\n')}`))
 
 process.on('exit', () => agent.kill('SIGKILL'))
 process.on('SIGTERM', () => process.exit(1))

@@ -29,7 +29,7 @@ describe('npm run demo', { concurrency: 2, ...LIMIT }, () => {
         /ada +sees bob dead/,
         /cleo +sees bob dead/,
         /ada +sees cleo left/,
-        /cleo +ends with exit code 0/,
+        /cleo +exits with code 0/,
         /ada +sees bob join again/,
         /bob +is alive again for all members/,
       ]) {

@@ -3,8 +3,8 @@ import { messageOf, RemoteError, TimeoutError, TransportError } from '../../base
 import type { Driver } from '../../driver/driver.ts'
 import type { WarningCode } from '../../driver/warnings.ts'
 
-/** Returns `sent`. If the caller ignores it, as in `void sendToAll(…)`, an error doesn't crash the process. If nothing
- *  was sent, there is a warning. If another member fails, there is no warning, because that is a normal result. */
+/** Returns `sent`, and keeps its error from crashing the process if the caller ignores it, as in `void sendToAll(…)`.
+ *  Warns if nothing was sent, but not if a peer has failed, which is a normal result. */
 export function warnIfUnsent<Result>(
   driver: Pick<Driver, 'warn'>,
   code: WarningCode,
