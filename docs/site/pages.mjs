@@ -41,7 +41,8 @@ function withSiteLinks(page) {
 
 function listingOf(file) {
   const [fence, source] = ['`'.repeat(4), readFileSync(join(ROOT, file), 'utf8')]
-  return `# ${basename(file)}\n\n\`${file}\`\n\n${fence}${LANGUAGES[extname(file)] ?? 'text'}\n${source}${fence}\n`
+  const head = `---\naside: false\n---\n# ${basename(file)}\n\n\`${file}\``
+  return `${head}\n\n${fence}${LANGUAGES[extname(file)] ?? 'text'}\n${source}${fence}\n`
 }
 
 function write(path, text) {

@@ -54,7 +54,7 @@ export default defineConfig({
     },
     nav: [
       { text: 'Guide', link: '/docs/guide/getting-started' },
-      { text: 'API', link: '/api/' },
+      { text: 'API', link: '/api/rollcall/classes/Membership' },
       { text: 'Playground', link: '/playground.html', target: '_self' },
     ],
     sidebar: { '/api/': api, '/': contents },
