@@ -26,7 +26,10 @@ before(async () => {
 
 test('cron: a job fails over, and the daily job runs once although its owner changes', LIMIT, async (t) => {
   const { env, query } = await startPostgres(t)
-  const daily = codeIn("recipes/cron.md#A daily job that mustn't be missed", 'ts', { '* * * * *': '* * * * * *' })
+  const daily = codeIn("recipes/cron.md#A daily job that mustn't be missed", 'ts', {
+    '* * * * *': '* * * * * *',
+    'Date.now()': `${Date.now()}`, // or the day could change during the test
+  })
   await query(/CREATE TABLE .*/.exec(daily)![0])
   save('cron.mjs', codeIn('recipes/cron.md', 'ts', { '7946-7977': RANGE }) + daily)
   const first = start(t, [process.execPath, 'cron.mjs'], env)

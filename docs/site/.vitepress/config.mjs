@@ -3,7 +3,7 @@ import { defineConfig } from 'vitepress'
 import api from '../build/pages/api/typedoc-sidebar.json' with { type: 'json' }
 
 /** These would crowd the guide out of the search results. */
-const UNSEARCHED = /^(source\/|CONTRIBUTING|CHANGELOG|RELEASING|test\/|docs\/(internals\/|index))/
+const UNSEARCHED = /^(source\/|CONTRIBUTING|CHANGELOG|docs\/(internals\/|index))/
 
 /** The sections and links of docs/README.md. */
 const contents = readFileSync('build/pages/docs/index.md', 'utf8')
