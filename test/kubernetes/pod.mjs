@@ -1,15 +1,13 @@
-// Runs in each pod, inside the documented service. Adds jobs, tasks and rooms to it, and reports what they do to the
+// Runs in each pod, inside the documented service. Adds jobs, tasks and routes to it, and reports what they do to the
 // test by UDP. support/reports.ts describes the reports, and `PodOptions` in support/manifests.ts the options.
 import { randomUUID } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { keyIn, onePerKey } from 'rollcall/one-per-key'
-import { WebSocketServer } from 'ws'
 
 const options = JSON.parse(process.env.TEST_OPTIONS)
-const { reportTo, tickMs, jobs, tasks, isBroken = false, ignoresRole = false, closeMs = 0, taskStopMs = 0 } = options
+const { reportTo, tickMs, jobs, tasks, isBroken = false, ignoresRole = false, taskStopMs = 0 } = options
 const sender = { pod: hostname(), instance: randomUUID() }
 const socket = createSocket('udp4').unref()
 
@@ -65,16 +63,16 @@ function runJobs(cluster, server) {
 function runTasks(cluster) {
   for (const key of tasks) {
     cluster.whileOwner(key, async (signal) => {
-      report('open', { kind: 'task', key })
+      report('task-start', { key })
       if (!signal.aborted) await once(signal, 'abort')
       if (taskStopMs > 0) await sleep(taskStopMs)
-      report('close', { kind: 'task', key })
+      report('task-stop', { key })
     })
   }
 }
 
 function serve(cluster, server) {
-  const rooms = openRooms(cluster)
+  cluster.onMessage('echo', (payload) => payload)
   const [documentedHandler] = server.listeners('request')
   server.removeAllListeners('request').on('request', async (request, response) => {
     const [, route, argument] = request.url.split('/')
@@ -85,33 +83,12 @@ function serve(cluster, server) {
       // A request that outlives the membership couldn't send messages any more.
       return response.writeHead(cluster.status === 'closed' ? 500 : 200).end()
     }
-    if (route === 'rooms') return rooms.forward(argument, request, response)
+    if (route === 'owners') {
+      const [owner] = cluster.owners(argument)
+      const failure = await cluster.send(owner?.name, 'echo', argument).then(() => undefined, String)
+      if (failure !== undefined) console.error(failure)
+      return response.writeHead(failure === undefined ? 200 : 502).end()
+    }
     documentedHandler(request, response)
-  })
-  server.on('upgrade', (request, socket, head) => rooms.upgrade(keyIn('/rooms/:id', request), request, socket, head))
-}
-
-/** Each room counts its requests, and is saved only when it closes. So if a response repeats a number, a confirmed write
- *  was lost. */
-function openRooms(cluster) {
-  const sockets = new WebSocketServer({ noServer: true })
-  const row = (key, init) => fetch(`http://${reportTo.host}:${reportTo.databasePort}/${key}`, init)
-  return onePerKey(cluster, 'room', {
-    async open(key, signal) {
-      if (isBroken) throw new Error('the database rejects the password')
-      report('open', { kind: 'room', key })
-      signal.addEventListener('abort', () => report('abort', { kind: 'room', key }))
-      return { key, count: Number(await (await row(key)).text()) }
-    },
-    async save({ count }, key) {
-      await sleep(closeMs)
-      await row(key, { method: 'PUT', body: `${count}` })
-    },
-    close: (_room, key) => report('close', { kind: 'room', key }),
-    fetch: (room) => new Response(null, { headers: { 'room-write': `${room.key} ${++room.count}` } }),
-    upgrade: (_room, request, socket, head) =>
-      sockets.handleUpgrade(request, socket, head, (client) =>
-        client.on('error', () => {}).on('message', (text) => client.send(text)),
-      ),
   })
 }

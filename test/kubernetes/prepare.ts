@@ -28,11 +28,11 @@ writeFileSync(join(work, 'app.json'), JSON.stringify(config))
 writeFileSync(join(work, 'app.name'), /image: (\S+)/.exec(documented.manifests)?.[1] ?? '')
 
 function installPackages(): void {
-  const { name, version, devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const { name, version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   run(ROOT, 'npm', 'run', 'build')
   run(ROOT, 'npm', 'pack', '--ignore-scripts', '--pack-destination', app)
   writeFileSync(join(app, 'package.json'), '{ "private": true }')
-  run(app, 'npm', 'install', '--no-audit', '--no-fund', `./${name}-${version}.tgz`, `ws@${devDependencies.ws}`)
+  run(app, 'npm', 'install', '--no-audit', '--no-fund', `./${name}-${version}.tgz`)
 }
 
 function writePrograms(): void {

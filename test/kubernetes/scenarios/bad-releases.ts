@@ -9,7 +9,7 @@ const FULL_SURGE = { strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurg
 export const badReleases: Scenario[] = [
   {
     name: 'bad-release',
-    title: 'a pod that joins but calls setReady(false) gets no jobs or rooms',
+    title: 'a pod that joins but calls setReady(false) gets no jobs',
     async run(app) {
       await app.start()
       const oldPods = await app.pods()

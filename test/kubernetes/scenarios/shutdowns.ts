@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App, Scenario } from '../support/app.ts'
 import { dnsCacheExpiry, pidOf } from '../support/faults.ts'
-import { assertUndisturbed, check, spansOf } from '../support/figures.ts'
+import { assertUndisturbed, check, taskRunsOf } from '../support/figures.ts'
 import { TASKS } from '../support/reports.ts'
 
 export const shutdowns: Scenario[] = [
@@ -31,9 +31,9 @@ export const shutdowns: Scenario[] = [
   },
   {
     name: 'long-requests',
-    title: 'requests of up to 8 s survive a rollout, while rooms take 3 s to close',
+    title: 'requests of up to 8 s survive a rollout',
     async run(app) {
-      await app.start({ closeMs: 3000 })
+      await app.start()
       const figures = await app.measure('rollout', async () => {
         app.load.post([
           { takesMs: 50, everyMs: 25 },
@@ -49,9 +49,9 @@ export const shutdowns: Scenario[] = [
   },
   {
     name: 'scale-down',
-    title: 'a scale-down fails no request, while rooms take 1 s to close',
+    title: 'a scale-down fails no request',
     async run(app) {
-      await app.start({ closeMs: 1000 })
+      await app.start()
       await sleep(35_000) // until nothing from the start is still going on
       assertUndisturbed(await app.measure('scale-down', () => scaleDown(app)))
     },
@@ -60,7 +60,7 @@ export const shutdowns: Scenario[] = [
     name: 'slow-tasks',
     title: 'at a scale-down, a task that takes 3 s to stop never runs twice, but jobs move immediately',
     async run(app) {
-      const running = () => spansOf(app.reports, 'task').filter(({ isOpen }) => isOpen)
+      const running = () => taskRunsOf(app.reports).filter(({ isRunning }) => isRunning)
       const eachRunsOnce = () => TASKS.every((task) => running().filter(({ key }) => key === task).length === 1)
       await app.start({ taskStopMs: 3000 })
       await sleep(5000) // Tasks also move when a pod joins.

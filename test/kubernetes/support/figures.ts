@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import type { Load } from './load.ts'
-import { JOBS, type Kind, type Reports, TICK_MS } from './reports.ts'
+import { JOBS, type Reports, TICK_MS } from './reports.ts'
 
 /** One second's worth of runs. A job that's due just as it changes owner can be missed or run twice. */
 const TOLERATED_RUNS = (JOBS.length * 1000) / TICK_MS
@@ -14,7 +14,7 @@ export interface Period {
 
 type Counts = Record<string, number>
 
-/** How many keys were open in two processes at the same time, and the longest overlap. */
+/** How many tasks ran in two processes at the same time, and the longest overlap. */
 interface Overlap {
   readonly keys: number
   readonly longestMs: number
@@ -26,21 +26,17 @@ export interface Figures {
   readonly jobs: { due: number; missed: number; doubled: number; longestGapMs: number }
   /** `failed` counts by kind of request and error. */
   readonly requests: { sent: number; failed: Counts; slowestMs: number }
-  readonly longestWebSocketSilenceMs: number
-  /** `lost` counts the writes to rooms whose number had been confirmed before. */
-  readonly writes: { confirmed: number; lost: number }
-  readonly roomsTwice: Overlap
   readonly tasksTwice: Overlap
   readonly events: Counts
   /** Counts by code. */
   readonly warnings: Counts
 }
 
-/** A time during which a process had a room open or ran a task. */
-interface Span extends Period {
+/** A time during which a process ran a task. */
+interface TaskRun extends Period {
   readonly key: string
   readonly pod: string
-  readonly isOpen: boolean
+  readonly isRunning: boolean
 }
 
 export function figuresOf(reports: Reports, load: Load, period: Period): Figures {
@@ -48,8 +44,6 @@ export function figuresOf(reports: Reports, load: Load, period: Period): Figures
   const requests = load.outcomes.filter(({ sentAt, doneAt }) => doneAt >= period.begin && sentAt <= period.end)
   const events = reports.of(['member-join', 'member-suspect', 'member-dead', 'member-left']).filter(isDuring)
   const warnings = reports.of('warning').filter(isDuring)
-  const firstWrites = new Map([...load.writes].reverse().map((each) => [each.write, each]))
-  const writes = load.writes.filter(isDuring)
   return {
     seconds: Math.round((period.end - period.begin) / 1000),
     jobs: countRuns(reports, period),
@@ -58,26 +52,20 @@ export function figuresOf(reports: Reports, load: Load, period: Period): Figures
       failed: tally(requests.flatMap(({ kind, failure }) => (failure === undefined ? [] : `${kind} ${failure}`))),
       slowestMs: longest(requests.map(({ sentAt, doneAt }) => doneAt - sentAt)),
     },
-    longestWebSocketSilenceMs: longest(load.silences.filter(isDuring).map(({ ms }) => ms)),
-    writes: { confirmed: writes.length, lost: writes.filter((each) => firstWrites.get(each.write) !== each).length },
-    roomsTwice: overlapOf(spansOf(reports, 'room'), period),
-    tasksTwice: overlapOf(spansOf(reports, 'task'), period),
+    tasksTwice: overlapOf(taskRunsOf(reports), period),
     events: tally(events.map(({ type }) => type)),
     warnings: tally(warnings.map(({ text }) => /^rollcall: ([a-z-]+):/.exec(text)?.[1] ?? 'other')),
   }
 }
 
-/** A span lasts until its `close`, until the object is dropped without one, or until the process's last report. */
-export function spansOf(reports: Reports, kind: Kind): Span[] {
+/** A run lasts until its `task-stop`, or until the process's last report. */
+export function taskRunsOf(reports: Reports): TaskRun[] {
   const lastSeen = new Map(reports.all.map(({ instance, at }) => [instance, at]))
-  const changes = reports.of(['open', 'abort', 'close']).filter((change) => change.kind === kind)
+  const changes = reports.of(['task-start', 'task-stop'])
   return changes.flatMap(({ type, instance, pod, key, at }, index) => {
-    if (type !== 'open') return []
-    const [next, afterNext] = changes
-      .slice(index + 1)
-      .filter((later) => later.instance === instance && later.key === key)
-    const last = next?.type === 'abort' && afterNext?.type === 'close' ? afterNext : next
-    return { key, pod, begin: at, end: last?.at ?? lastSeen.get(instance)!, isOpen: last === undefined }
+    if (type !== 'task-start') return []
+    const stop = changes.slice(index + 1).find((later) => later.instance === instance && later.key === key)
+    return { key, pod, begin: at, end: stop?.at ?? lastSeen.get(instance)!, isRunning: stop === undefined }
   })
 }
 
@@ -93,17 +81,14 @@ export function check(isRight: boolean, problem: string, figures: unknown): asse
 
 /** Neither the service's clients nor its jobs noticed anything. */
 export function assertUndisturbed(figures: Figures): void {
-  const { jobs, requests, writes, roomsTwice } = figures
+  const { jobs, requests } = figures
   check(jobs.missed + jobs.doubled <= TOLERATED_RUNS, `over ${TOLERATED_RUNS} runs were missed or doubled`, figures)
-  check(roomsTwice.keys === 0, 'a room was open in two pods', figures)
-  check(writes.confirmed > 0 && writes.lost === 0, 'a room lost a confirmed write, or confirmed none', figures)
   check(requests.sent > 0 && Object.keys(requests.failed).length === 0, 'requests failed, or none were sent', figures)
 }
 
 /** The service may have been down, but it never ran as two clusters. */
 export function assertNoSplitBrain(figures: Figures): void {
   check(figures.jobs.doubled <= TOLERATED_RUNS, `over ${TOLERATED_RUNS} runs were doubled`, figures)
-  check(figures.roomsTwice.keys === 0, 'a room was open in two pods', figures)
 }
 
 function countRuns(reports: Reports, { begin, end }: Period): Figures['jobs'] {
@@ -125,9 +110,9 @@ function countRuns(reports: Reports, { begin, end }: Period): Figures['jobs'] {
   return result
 }
 
-function overlapOf(spans: readonly Span[], { begin, end }: Period): Overlap {
-  const overlaps = spans.flatMap((one, index) =>
-    spans.slice(0, index).flatMap((other) => {
+function overlapOf(runs: readonly TaskRun[], { begin, end }: Period): Overlap {
+  const overlaps = runs.flatMap((one, index) =>
+    runs.slice(0, index).flatMap((other) => {
       const ms = Math.min(one.end, other.end, end) - Math.max(one.begin, other.begin, begin)
       return one.key === other.key && ms > 0 ? { key: one.key, ms } : []
     }),

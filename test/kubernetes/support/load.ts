@@ -1,13 +1,11 @@
 // Clients of the service. They go through its Service and never retry a request, so every failure counts.
 import { Agent, request } from 'node:http'
-import { setTimeout as sleep } from 'node:timers/promises'
-import WebSocket from 'ws'
 
-const ROOMS = 12
+const KEYS = 12
 const TIMEOUT_MS = 20_000
 
 export interface Outcome {
-  /** `plain`, `room`, or the name given to `post`. */
+  /** `plain`, `message`, or the name given to `post`. */
   readonly kind: string
   readonly sentAt: number
   readonly doneAt: number
@@ -17,16 +15,10 @@ export interface Outcome {
 
 export class Load {
   readonly outcomes: Outcome[] = []
-  /** When a WebSocket had no echo for over a second, including the time to reconnect. */
-  readonly silences: { at: number; ms: number }[] = []
-  /** Each write that a room has confirmed, as its key and the write's number. */
-  readonly writes: { at: number; write: string }[] = []
   readonly #host: string
   readonly #timers: NodeJS.Timeout[] = []
   readonly #agents: Agent[] = []
   readonly #inFlight = new Set<Promise<void>>()
-  readonly #webSockets = new Set<WebSocket>()
-  #isStopped = false
 
   /** @param host the Service's address and port */
   constructor(host: string) {
@@ -41,17 +33,16 @@ export class Load {
     )
   }
 
-  /** Sends 10 plain requests a second, half of them on new connections, and 10 to the rooms. Each room also gets a
-   *  WebSocket. */
+  /** Sends 10 plain requests a second, half of them on new connections, and 10 that the pod answers by sending a
+   *  message to the owner of a key. */
   start(): void {
     const agent = this.#keepAliveAgent()
     let count = 0
     this.#every(100, () => {
       count++
       this.#send('plain', 'GET', '/', count % 2 === 0 && agent)
-      this.#send('room', 'GET', `/rooms/r${count % ROOMS}`, agent)
+      this.#send('message', 'GET', `/owners/key-${count % KEYS}`, agent)
     })
-    for (let room = 0; room < ROOMS; room++) void this.#stayConnected(`/rooms/r${room}`)
   }
 
   /** Adds POST requests that the service takes `takesMs` to answer. They all share one keep-alive client. */
@@ -68,10 +59,8 @@ export class Load {
   }
 
   stop(): void {
-    this.#isStopped = true
     for (const timer of this.#timers) clearInterval(timer)
     for (const agent of this.#agents) agent.destroy()
-    for (const socket of this.#webSockets) socket.terminate()
   }
 
   #every(ms: number, task: () => void): void {
@@ -91,8 +80,6 @@ export class Load {
       const fail = ({ code, message }: NodeJS.ErrnoException): void => resolve(code ?? message)
       request(`http://${this.#host}${path}`, { method, agent, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
         response.resume().on('error', fail)
-        const write = response.headers['room-write']
-        if (typeof write === 'string') this.writes.push({ at: Date.now(), write })
         response.on('end', () => resolve(response.statusCode === 200 ? undefined : `${response.statusCode}`))
       })
         .on('error', fail)
@@ -102,27 +89,5 @@ export class Load {
       this.#inFlight.delete(done)
     })
     this.#inFlight.add(done)
-  }
-
-  async #stayConnected(path: string): Promise<void> {
-    let echoedAt = Date.now()
-    while (!this.#isStopped) {
-      const socket = new WebSocket(`ws://${this.#host}${path}`, { handshakeTimeout: TIMEOUT_MS })
-      this.#webSockets.add(socket)
-      let timer: NodeJS.Timeout | undefined
-      socket.on('open', () => {
-        socket.send('x')
-        timer = setInterval(() => socket.send('x'), 400)
-      })
-      socket.on('message', () => {
-        const at = Date.now()
-        if (at - echoedAt > 1000) this.silences.push({ at, ms: at - echoedAt })
-        echoedAt = at
-      })
-      await new Promise((resolve) => socket.on('error', () => {}).on('close', resolve))
-      clearInterval(timer)
-      this.#webSockets.delete(socket)
-      await sleep(timer === undefined ? 500 : 100)
-    }
   }
 }

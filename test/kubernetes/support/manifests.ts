@@ -12,8 +12,6 @@ export interface PodOptions {
   readonly isBroken?: boolean
   /** Any member can own a job, as in a service that sets no role. */
   readonly ignoresRole?: boolean
-  /** How long a room takes to close. */
-  readonly closeMs?: number
   /** How long a `whileOwner` task takes to stop. */
   readonly taskStopMs?: number
 }

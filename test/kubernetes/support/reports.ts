@@ -1,9 +1,6 @@
-// Collects what pod.mjs reports, and stores its rooms. Both go straight to the node, so they work during any fault.
+// Collects what pod.mjs reports. Reports go straight to the node, so they arrive during any fault.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { NODE_IP } from './kubectl.ts'
 
 /** Each job is due this often. */
@@ -11,15 +8,12 @@ export const TICK_MS = 200
 export const JOBS = Array.from({ length: 20 }, (_, index) => `job-${index}`)
 export const TASKS = ['task-0', 'task-1', 'task-2']
 
-export type Kind = 'room' | 'task'
-
 interface Details {
   start: object
   /** `jobs` are those that the pod ran, and `members` counts its member list. */
   tick: { tick: number; jobs: string[]; members: number; isReady: boolean; isBroken: boolean }
-  open: { kind: Kind; key: string }
-  abort: { kind: Kind; key: string }
-  close: { kind: Kind; key: string }
+  'task-start': { key: string }
+  'task-stop': { key: string }
   'member-join': { name: string }
   'member-suspect': { name: string }
   'member-dead': { name: string }
@@ -42,21 +36,14 @@ export class Reports {
   /** In the order of arrival. */
   readonly all: Report[] = []
   readonly #socket = createSocket({ type: 'udp4', recvBufferSize: 4e6 })
-  readonly #rows = new Map<string | undefined, string>()
-  readonly #database = createServer(async (request, response) => {
-    if (request.method === 'PUT') this.#rows.set(request.url, await text(request))
-    response.end(this.#rows.get(request.url))
-  })
 
   async listen(): Promise<void> {
     this.#socket.on('message', (data) => this.all.push(JSON.parse(data.toString())))
     await once(this.#socket.bind(0, NODE_IP), 'listening')
-    await once(this.#database.listen(0, NODE_IP), 'listening')
   }
 
-  get address(): { host: string; port: number; databasePort: number } {
-    const databasePort = (this.#database.address() as AddressInfo).port
-    return { host: NODE_IP, port: this.#socket.address().port, databasePort }
+  get address(): { host: string; port: number } {
+    return { host: NODE_IP, port: this.#socket.address().port }
   }
 
   /** Returns the reports of these types, from the time `since` on. */
@@ -72,6 +59,5 @@ export class Reports {
 
   close(): void {
     this.#socket.close()
-    this.#database.close()
   }
 }
