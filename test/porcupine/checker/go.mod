@@ -1,5 +1,0 @@
-module rollcall.test/checker
-
-go 1.26.0
-
-require github.com/anishathalye/porcupine v1.3.1
