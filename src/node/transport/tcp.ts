@@ -9,9 +9,9 @@ import { addressOf } from './peer-address.ts'
 import { TcpStream } from './stream.ts'
 
 /** The maximum number of accepted connections at a time. Further connections are closed immediately, so that an
- *  attacker cannot use up all file descriptors. Each WebSocket that another member passes on is a
- *  connection. The driver allows far fewer that have not shown their key (`MAX_INBOUND_STREAMS`). */
-const MAX_ACCEPTED = 32_768
+ *  attacker cannot use up all file descriptors. Only a flood reaches this limit, because a member keeps at most 127
+ *  streams (driver/streams.ts) and 512 connections for messages. */
+const MAX_ACCEPTED = 1024
 /** The maximum number of new connections that wait until this process accepts them. In a join burst, many members
  *  connect at once. */
 const BACKLOG = 511
