@@ -2,7 +2,7 @@
 import createDebug from 'debug'
 import { printable } from './text.ts'
 
-export type Trace = (format: string, ...values: unknown[]) => void
+type Trace = (format: string, ...values: unknown[]) => void
 
 /** Returns a function that writes lines for `rollcall:<topic>`, or does nothing if the topic is off. The format has
  *  `%s`, `%d` and `%o` as in `debug`. */

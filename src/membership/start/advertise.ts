@@ -7,7 +7,7 @@ import type { WarningCode } from '../../driver/warnings.ts'
 import { type Cidr, formatIp, isWildcard, kindOf, NOT_PUBLIC, shortestIp } from '../../wire/address.ts'
 import type { ResolvedOptions } from '../options.ts'
 
-export interface Advertised {
+interface Advertised {
   readonly ip: Uint8Array
   /** Returns true if `ip` is an address of this machine. Absent if `advertise` or `bind` sets the advertised address,
    *  which then never changes. */

@@ -18,7 +18,7 @@ const BACKLOG = 511
 
 const trace = tracer('node:tcp')
 
-export interface ListenerHandlers {
+interface ListenerHandlers {
   /** A connection has been accepted. Its events follow in later turns. */
   accepted(socket: net.Socket, peer: Address): void
   /** The listener has failed permanently, and has closed itself. */

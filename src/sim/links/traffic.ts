@@ -80,7 +80,7 @@ export interface NetworkObserver {
   stream(outcome: StreamOutcome, from: string, to: string, data?: Uint8Array): void
 }
 
-export type PacketOutcome = 'sent' | 'delivered' | 'duplicated' | PacketDrop
+type PacketOutcome = 'sent' | 'delivered' | 'duplicated' | PacketDrop
 
 export type StreamOutcome =
   | 'dialled'

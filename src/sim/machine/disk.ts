@@ -12,7 +12,7 @@ import type { Storage } from '../../driver/host.ts'
 export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
 
 /** A process that uses the disk. */
-export interface Process {
+interface Process {
   /** True after the process has ended. Its pending disk operations then never complete. */
   readonly hasEnded: boolean
 }
@@ -73,11 +73,6 @@ export class SimDisk implements Storage {
   /** Creates or overwrites a file. Ignores faults. */
   put(path: string, bytes: Uint8Array): void {
     this.#files.set(path, copyOf(bytes))
-  }
-
-  /** Deletes a file. Ignores faults. */
-  remove(path: string): void {
-    this.#files.delete(path)
   }
 
   /** Returns one process's view of the disk. Operations still pending when the process exits never complete.

@@ -31,7 +31,7 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   return all
 }
 
-export interface DecodedCompound {
+interface DecodedCompound {
   /** The complete parts. They share memory with the compound, and can be empty. */
   readonly parts: readonly Uint8Array[]
   /** The number of parts according to the header. It is higher than `parts.length` if the compound was cut short. */
