@@ -190,7 +190,7 @@ export function linkInWords(options: LinkOptions): string {
 }
 
 function checkFields(options: LinkOptions): void {
-  checkObject('options', options)
+  checkObject(options, 'options')
   checkKeys(options, LINK_OPTIONS)
 }
 
