@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { freeAddress } from '../loopback/support.ts'
-import { killRepeatedly } from '../slow/snapshot-kills.ts'
+import { killRepeatedly } from '../slow/real/support/snapshot-kills.ts'
 
 const { values } = parseArgs({
   options: { kills: { type: 'string', default: '50' }, seed: { type: 'string', default: '1' } },

@@ -1,0 +1,60 @@
+// What an operator sees: the lines of the option `logger`, warnings, and `stats()`.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { Membership } from '../../../src/index.ts'
+import { Cluster } from '../../../src/sim/cluster.ts'
+
+it('a new member logs the others in one line, and each of them logs the new member', async () => {
+  const lines: string[] = []
+  const logger = { debug() {}, info: (line: string) => void lines.push(line), warn() {}, error() {} }
+  const cluster = new Cluster({ seed: 1, options: { logger } })
+  await cluster.start(4)
+  await cluster.settle()
+  lines.length = 0
+  await cluster.start(1)
+  await cluster.settle()
+  const joined = lines.filter((line) => line.includes('member-join')).sort()
+  assert.deepEqual(joined.slice(1), Array(4).fill('rollcall: member-join m-5 at 10.0.0.5:7946'))
+  for (const name of ['m-1', 'm-2', 'm-3', 'm-4']) assert.ok(joined[0]?.includes(`${name} at `), joined[0])
+  await cluster.close()
+})
+
+it('the member whose clock is behind reports the others', async () => {
+  for (const [aheadMs, expected] of [
+    [60_000, ['m-1: clock skew: odd is 60 s ahead of this machine. Check NTP on both']],
+    [-60_000, ['odd: clock skew: m-1 is 60 s ahead of this machine. Check NTP on both']],
+    [10_000, []],
+  ] as const) {
+    const cluster = new Cluster({ seed: 1 })
+    await cluster.start(1)
+    const host = cluster.simulation.host(cluster.simulation.machine('odd', '10.0.9.9'))
+    const timeOfDay = host.timeOfDay.bind(host)
+    host.timeOfDay = () => timeOfDay() + aheadMs
+    const odd = new Membership({ name: 'odd', bind: '10.0.9.9:7946', host })
+    const warnings: string[] = []
+    for (const member of [odd, cluster.member('m-1')])
+      member.on('warning', ({ code, message }) => {
+        if (code === 'clock-differs') warnings.push(`${member.local.name}: ${message}`)
+      })
+    await cluster.finish(odd.join(['10.0.0.1']))
+    await cluster.run(10_000)
+    assert.deepEqual(warnings, expected)
+    await cluster.finish(odd.close())
+    await cluster.close()
+  }
+})
+
+it('`stats` counts events and messages, and says whether the member owns keys', async () => {
+  const cluster = new Cluster({ seed: 1 })
+  await cluster.start(3)
+  await cluster.settle()
+  const member = cluster.member('m-1')
+  await cluster.finish(member.sendToAll('unknown'))
+  const { events, messages, ownsKeys } = member.stats()
+  assert.deepEqual([events['member-join'], messages, ownsKeys], [2, { sent: 3, failed: 3 }, true])
+  const left = member.leave()
+  await cluster.run(1)
+  assert.equal(member.stats().ownsKeys, false)
+  await cluster.finish(left)
+  await cluster.close()
+})

@@ -1,0 +1,60 @@
+// One member has missed a refutation that is no longer broadcast, and there are no push/pulls. If it suspects the same
+// member again, that member sends it the refutation directly, and is not declared dead.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { forEachSeed } from '../support/seeds.ts'
+
+const SUSPECT = 'm-2'
+const OBSERVER = 'm-3'
+/** The length of a suspicion with the `lan` profile in a cluster of three, where no other member can confirm it. */
+const SUSPICION_MS = 4_000
+
+const stateAt = (cluster: Cluster, observer: string): string | undefined =>
+  cluster.member(observer).member(SUSPECT)?.state
+
+/** Pauses SUSPECT until OBSERVER suspects it. SUSPECT then refutes while OBSERVER is paused and cut off. */
+async function missRefutation(cluster: Cluster): Promise<void> {
+  await cluster.start(3)
+  await cluster.settle()
+  cluster.pause(SUSPECT)
+  await cluster.until(() => stateAt(cluster, OBSERVER) === 'suspect', { what: `${OBSERVER} suspects ${SUSPECT}` })
+  cluster.partition([[OBSERVER], cluster.names.filter((name) => name !== OBSERVER)])
+  cluster.resume(SUSPECT)
+  cluster.pause(OBSERVER)
+  await cluster.run(6_000)
+  cluster.heal()
+  cluster.resume(OBSERVER)
+}
+
+/** Returns the members that have declared SUSPECT dead. */
+function declaredDeadBy(cluster: Cluster): string[] {
+  return cluster.events.flatMap(({ type, observer, about }) =>
+    type === 'member-dead' && about === SUSPECT ? [observer] : [],
+  )
+}
+
+describe('a refutation that one member has missed', () => {
+  // The second case turns off the other rules against false deaths, so that only the resent refutation remains.
+  const alone = { confirmDead: false, finalPings: false }
+  for (const [kind, more] of [
+    ['with all rules against false deaths', {}],
+    ['without the other rules against false deaths', alone],
+  ] as const) {
+    const test = `is sent again to the member that suspects, ${kind}`
+    it(test, async () => {
+      const options = { internal: { pushPullIntervalMs: 0, ...more } }
+      await forEachSeed({ file: import.meta.url, test }, 5, { options }, async (cluster) => {
+        await missRefutation(cluster)
+        await cluster.until(() => stateAt(cluster, OBSERVER) === 'alive', {
+          withinMs: SUSPICION_MS,
+          what: 'the refutation arrives',
+        })
+        const { incarnation } = cluster.member(SUSPECT).local
+        await cluster.run(60_000)
+        assert.deepEqual(declaredDeadBy(cluster), [])
+        assert.equal(cluster.member(SUSPECT).local.incarnation, incarnation, 'there was no other refutation')
+      })
+    })
+  }
+})
