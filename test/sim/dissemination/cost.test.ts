@@ -17,7 +17,7 @@ async function idleCluster(): Promise<Cluster> {
   return cluster
 }
 
-test('an idle member sends two packets and takes at most four steps per second; keepsEvents: false stores no events', async () => {
+test('an idle member sends two packets and takes at most 4.5 steps per second; keepsEvents: false stores no events', async () => {
   const cluster = await idleCluster()
   const { schedule, network } = cluster.simulation
   const [steps, packets] = [schedule.steps, network.traffic.sent.packets]
@@ -26,7 +26,7 @@ test('an idle member sends two packets and takes at most four steps per second; 
   const packetsPerMember = perSecond(network.traffic.sent.packets - packets)
   const stepsPerMember = perSecond(schedule.steps - steps)
   assert.ok(packetsPerMember > 1.9 && packetsPerMember < 2.1, `${packetsPerMember} packets`)
-  assert.ok(stepsPerMember > 3 && stepsPerMember < 4, `${stepsPerMember} steps`)
+  assert.ok(stepsPerMember > 3 && stepsPerMember < 4.5, `${stepsPerMember} steps`)
   assert.deepEqual(cluster.events, [])
   await cluster.close()
 })

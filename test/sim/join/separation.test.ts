@@ -57,7 +57,7 @@ describe('two clusters that have become one through a wrong seed', () => {
     }
     assert.equal(howKnown(green[2], 'blue-1'), 'contacted 10.0.0.4')
     assert.match(howKnown(blue[0], 'green-4'), /^(gossip|push-pull) 10\.0\.0\.3$/)
-    assert.match(howKnown(green[0], 'blue-1'), /^(gossip|push-pull) 10\.0\.0\.\d$/)
+    assert.match(howKnown(green[0], 'blue-1'), /^(gossip|push-pull|contacted) 10\.0\.0\.\d$/)
   })
 })
 

@@ -18,9 +18,9 @@ const RIGHT = ['m-4', 'm-5', 'm-6']
  *  (30 s). */
 const PARTITION_MS = 120_000
 
-/** The longest pause between two attempts (90 s), the timeout of a push/pull that began during the partition (10 s),
- *  and 10 s for gossip. */
-const HEALED_WITHIN_MS = 90_000 + 10_000 + 10_000
+/** The longest pause between two rounds of three members (9 s), the timeout of a push/pull that began during the
+ *  partition (10 s), and a second for gossip. */
+const HEALED_WITHIN_MS = 9000 + 10_000 + 1000
 
 const states = (cluster: Cluster, observer: string, names: readonly string[]): string =>
   [...new Set(names.map((name) => cluster.member(observer).member(name)?.state))].join()
@@ -38,7 +38,7 @@ async function partition(cluster: Cluster, forMs: number): Promise<void> {
 }
 
 describe('seeds that lead to one member, another one each time', () => {
-  const united = 'two clusters become one within 15 minutes, and nothing is sent afterwards'
+  const united = 'two clusters become one within a minute, and nothing is sent afterwards'
   it(united, async () => {
     await forEachSeed({ file: import.meta.url, test: united }, 3, { options: ONLY_JOINS }, async (cluster) => {
       // Only their addresses are needed at first.
@@ -60,7 +60,7 @@ describe('seeds that lead to one member, another one each time', () => {
       await cluster.run(60_000)
       for (const name of LEFT) assert.equal(states(cluster, name, RIGHT), '')
       isComplete = true
-      await cluster.settle({ withinMs: 900_000 })
+      await cluster.settle({ withinMs: 60_000 })
       await cluster.run(60_000)
       const before = dials(cluster)
       await cluster.run(1_800_000)
@@ -70,7 +70,7 @@ describe('seeds that lead to one member, another one each time', () => {
 })
 
 describe('a cluster that was partitioned into two halves', () => {
-  const healed = 'is one cluster again within 110 s, because members join their seeds again'
+  const healed = 'is one cluster again within 20 s, because members join their seeds again'
   it(healed, async () => {
     await forEachSeed({ file: import.meta.url, test: healed }, 5, { options: WITHOUT_RECONNECT }, async (cluster) => {
       await partition(cluster, PARTITION_MS)
@@ -81,14 +81,15 @@ describe('a cluster that was partitioned into two halves', () => {
     })
   })
 
-  const cheap = 'each member tries lost seeds about once a minute, and none after the cluster is complete again'
+  const cheap =
+    'each member tries a silent seed about once per TCP timeout, and none after the cluster is complete again'
   it(cheap, async () => {
     await forEachSeed({ file: import.meta.url, test: cheap }, 1, { options: ONLY_JOINS }, async (cluster) => {
       await partition(cluster, PARTITION_MS)
       const before = dials(cluster)
       await cluster.run(1_800_000)
       const perMinute = (dials(cluster) - before) / 30 / RIGHT.length
-      assert.ok(perMinute > 0.6 && perMinute < 1.5, `${perMinute} attempts per member and minute`)
+      assert.ok(perMinute > 3 && perMinute <= 6, `${perMinute} attempts per member and minute`)
       cluster.heal()
       await cluster.settle({ withinMs: HEALED_WITHIN_MS })
       await cluster.run(60_000)

@@ -1,0 +1,120 @@
+// A cluster keeps checking its seeds, and contacts the addresses at which no member is present.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { ips, type Pod, QUIET, World } from './support.ts'
+
+const count = (pods: readonly Pod[], ip: string): number =>
+  pods.flatMap(({ dialled }) => dialled).filter((key) => key.startsWith(ip)).length
+
+describe('D-10: the cost of checking the seeds', () => {
+  for (const [size, seedIntervalMs, expected] of [
+    [1, undefined, 150],
+    [12, undefined, 150],
+    [3, 20_000, 15],
+  ] as const)
+    it(`is ${expected} calls in five minutes with ${size} members, and no connection`, async () => {
+      const world = new World()
+      let calls = 0
+      const pods = ips(0, size).map((ip) => world.add(ip, { ...QUIET, seedIntervalMs }))
+      const seeds = (): string[] => {
+        calls++
+        return ips(0, size)
+      }
+      for (const pod of pods) await world.finish(pod.join(seeds))
+      await world.run(30_000)
+      const before = { calls, dials: count(pods, '') }
+      await world.run(300_000)
+      assert.ok(Math.abs(calls - before.calls - expected) <= expected / 5, `${calls - before.calls} calls`)
+      assert.equal(count(pods, ''), before.dials)
+    })
+
+  it('is one connection a round, and no warning, however many addresses stay missing', async () => {
+    const world = new World()
+    const pods = await world.deploy('web', ips(0, 3), QUIET)
+    for (const ip of ips(8, 30)) world.machineAt(ip)
+    world.dns('web', [...ips(0, 3), ...ips(8, 30)])
+    await world.run(10_000)
+    const before = count(pods, '10.8.')
+    assert.ok(before >= 3 * 8 && before < 3 * 8 + 6, `${before} at first`)
+    await world.run(200_000)
+    assert.ok(Math.abs(count(pods, '10.8.') - before - 100) < 15, `${count(pods, '10.8.') - before} later`)
+    assert.deepEqual(
+      pods.flatMap(({ warnings }) => warnings),
+      [],
+    )
+  })
+
+  it('is one connection at a time to an address that is silent', async () => {
+    const world = new World()
+    const pod = world.add('10.0.0.1')
+    void pod.join(['10.8.0.1'])
+    await world.run(100_000)
+    assert.ok(pod.dialled.length >= 8 && pod.dialled.length <= 10, `${pod.dialled.length} connections`)
+    assert.match(pod.warnings[0] ?? '', /could not join: 10\.8\.0\.1:7946/)
+  })
+})
+
+describe('a cluster finds', () => {
+  for (const how of ['closed', 'silent'])
+    it(`new servers within seconds, while DNS still has the old addresses, which are ${how}`, async () => {
+      for (const seed of [1, 2, 3]) {
+        const world = new World(seed)
+        const old = await world.deploy('servers', ips(0, 3))
+        const callers = ips(2, 2).map((ip) => world.add(ip))
+        await world.finish(Promise.all(callers.map((caller) => caller.join(['servers']))))
+        await world.finish(Promise.all(old.map((server) => server.leave())))
+        for (const ip of ips(0, 3)) world.machineAt(ip).isUp = how === 'closed'
+        await world.run(3000)
+        await world.deploy('new', ips(1, 3))
+        world.dns('servers', [...ips(0, 3), ...ips(1, 3)])
+        await world.until(() => callers.every(({ size }) => size === 5), { withinMs: 6500 })
+      }
+    })
+
+  it('another one within the turn of the only member that has it as a seed', async () => {
+    const world = new World()
+    const pods = await world.deploy('web', ips(0, 5), QUIET)
+    world.machineAt('10.1.0.1')
+    await world.finish((pods[0] as Pod).join(['10.1.0.1']))
+    await world.run(300_000)
+    await world.deploy('far', ['10.1.0.1'], QUIET)
+    await world.until(() => pods.every(({ size }) => size === 6), { withinMs: 5 * 3000 })
+  })
+
+  it('its seed soon after the start, whatever seedIntervalMs is', async () => {
+    const world = new World()
+    const pod = world.add('10.0.0.2', { seedIntervalMs: 600_000 })
+    await world.finish(pod.join(['web']))
+    await world.deploy('web', ['10.0.0.1'])
+    await world.until(() => pod.isReady, { withinMs: 3100 })
+  })
+})
+
+it('D-83: the address of a member that has just left is spared, because another service may have it', async () => {
+  const world = new World()
+  const [gone, ...web] = await world.deploy('web', ips(0, 4))
+  await world.deploy('other', ips(1, 2))
+  await world.finish((gone as Pod).leave())
+  await world.finish(world.add('10.0.0.1', { name: 'heir' }).join(['other']))
+  await world.run(25_000)
+  assert.deepEqual(
+    web.map(({ size }) => size),
+    [3, 3, 3],
+  )
+})
+
+it('the members in the snapshot are contacted until another member is present, and then no more', async () => {
+  const world = new World()
+  const options = { ...QUIET, snapshotPath: 'snapshot' }
+  const pods = await world.deploy('web', ips(0, 3), options)
+  await world.finish(Promise.all(pods.map((pod) => pod.close())))
+  const restarted = world.add('10.0.0.1', options)
+  await world.finish(restarted.start())
+  await world.run(60_000)
+  assert.ok(restarted.warnings.some((message) => message.includes('could not join')))
+  await world.finish(world.add('10.0.0.2', QUIET).start())
+  await world.until(() => restarted.size === 2, { withinMs: 3100 })
+  const before = count([restarted], '10.0.0.3')
+  await world.run(60_000)
+  assert.equal(count([restarted], '10.0.0.3'), before)
+})

@@ -1,0 +1,71 @@
+// Members with addresses, seeds and DNS names of the test's choice, and a record of what each one dials.
+import { Membership, type MembershipOptions } from '../../../src/index.ts'
+import { Cluster } from '../../../src/sim/cluster.ts'
+import type { SimHost } from '../../../src/sim/host.ts'
+import type { Machine } from '../../../src/sim/machine/machine.ts'
+import { parseIp } from '../../../src/wire/address.ts'
+
+/** With these options, a member opens connections only to its seeds, and to the four peers that watch it. */
+export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
+
+export interface Pod extends Membership {
+  readonly host: SimHost
+  /** The `ip:port` of each connection that it has opened. */
+  readonly dialled: string[]
+  readonly warnings: string[]
+}
+
+export class World extends Cluster {
+  readonly #machines = new Map<string, Machine>()
+
+  constructor(seed = 1) {
+    super({ seed, transcript: 'off' })
+  }
+
+  /** Returns the machine with this IP address, which refuses connections from now on. Other addresses are silent. */
+  machineAt(ip: string): Machine {
+    const machine = this.#machines.get(ip) ?? this.simulation.machine(ip, ip)
+    this.#machines.set(ip, machine)
+    return machine
+  }
+
+  /** Creates a member at `ip`, on port 7946 unless the options have `bind`. */
+  add(ip: string, options: MembershipOptions = {}): Pod {
+    const host = this.simulation.host(this.machineAt(ip))
+    const [dialled, warnings]: [string[], string[]] = [[], []]
+    const bind = host.bind.bind(host)
+    host.bind = async (address, handlers) => {
+      const transport = await bind(address, handlers)
+      const dial = transport.dial.bind(transport)
+      transport.dial = (to, streamHandlers) => {
+        dialled.push(to.key)
+        return dial(to, streamHandlers)
+      }
+      return transport
+    }
+    const member = new Membership({ bind: `${ip}:7946`, host, ...options })
+    member.on('warning', ({ message }) => warnings.push(message))
+    return Object.assign(member, { host, dialled, warnings })
+  }
+
+  /** Starts members that have each other under the DNS name `name`, and waits until they know each other. */
+  async deploy(name: string, ips: readonly string[], options: MembershipOptions = {}): Promise<Pod[]> {
+    this.dns(name, ips)
+    const pods = ips.map((ip) => this.add(ip, options))
+    await this.finish(Promise.all(pods.map((pod) => pod.join([name]))))
+    await this.until(() => pods.every(({ size }) => size >= pods.length))
+    return pods
+  }
+
+  dns(name: string, ips: readonly string[]): void {
+    this.simulation.names.set(
+      name,
+      ips.map((ip) => parseIp(ip) as Uint8Array),
+    )
+  }
+}
+
+/** Returns `count` addresses in the network 10.`net`.0.0. */
+export function ips(net: number, count: number): string[] {
+  return Array.from({ length: count }, (_, at) => `10.${net}.0.${at + 1}`)
+}
