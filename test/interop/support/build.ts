@@ -37,7 +37,7 @@ export function goMissing(): string | undefined {
 }
 
 export interface Programs {
-  /** The folder of `serf-peer` and `memberlist-peer`. */
+  /** The folder of `serf-peer`, `memberlist-peer` and `serf-crowd`. */
   readonly peers: string
   /** member-program.ts compiled to JavaScript, which starts four times as fast as with tsx. */
   readonly member: string
