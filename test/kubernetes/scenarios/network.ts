@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { REPLICAS, type Scenario } from '../support/app.ts'
-import { cacheInDns, dnsCacheExpiry, partitioned, withoutDns } from '../support/faults.ts'
+import { cacheInDns, closedToNewPods, dnsCacheExpiry, partitioned, withoutDns } from '../support/faults.ts'
 import { assertNoSplitBrain, assertUndisturbed, check } from '../support/figures.ts'
 import { assertRolloutStopped, assertStayedReady } from '../support/readiness.ts'
+import { JOBS, TICK_MS } from '../support/reports.ts'
 
 export const network: Scenario[] = [
   {
@@ -47,8 +48,7 @@ export const network: Scenario[] = [
       const figures = await app.measure('recreate', async () => {
         await app.kubectl('rollout restart deployment/web')
         await sleep(4000)
-        // Caches the old addresses at the worst moment. Any member can do that, because each resolves its seeds every
-        // few minutes.
+        // Caches the old addresses at the worst moment. The members often do that themselves.
         await cacheInDns(app.manifests.members.metadata.name, app.namespace)
         await sleep(5000)
         await app.rolledOut()
@@ -72,6 +72,28 @@ export const network: Scenario[] = [
         await assertRolloutStopped(app, oldPods)
       })
       assertUndisturbed(await app.measure('DNS is back', () => app.rolledOut()))
+    },
+  },
+  {
+    name: 'late-policy',
+    title: 'new pods that a network policy lets through 10 s late join the others within seconds',
+    async run(app) {
+      await app.start()
+      const count = REPLICAS + 2
+      const began = Date.now()
+      const figures = await app.measure('scale-up', async () => {
+        await closedToNewPods(await app.pods(), async () => {
+          await app.kubectl(`scale deployment/web --replicas ${count}`)
+          await app.until('the new pods to start', () => app.reports.of('start', began).length >= 2)
+          await sleep(10_000)
+        })
+        const openedAt = Date.now()
+        await app.settled(count)
+        app.print('one cluster after', `${((Date.now() - openedAt) / 1000).toFixed(1)} s`)
+      })
+      // If DNS lists the new pods in time, they run every job until they reach the others.
+      check(figures.jobs.doubled <= (JOBS.length * 5000) / TICK_MS, 'two clusters ran for over 5 s', figures)
+      check(Object.keys(figures.requests.failed).length === 0, 'requests failed', figures)
     },
   },
   {

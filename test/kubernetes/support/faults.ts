@@ -42,6 +42,22 @@ export async function partitioned<T>(isolated: Pod, others: readonly Pod[], work
   }
 }
 
+/** Runs `work` while no other pod can reach these on the member port, or be reached by them. That's what new pods see
+ *  until a network policy has been applied to them. This cluster has no policy controller, so it's done by hand. */
+export async function closedToNewPods<T>(pods: readonly Pod[], work: () => Promise<T>): Promise<T> {
+  const addresses = pods.map(({ ip }) => ip).join(',')
+  const rules = ['tcp', 'udp'].flatMap((protocol) =>
+    ['-s', '-d'].map((side) => `${side} ${addresses} -p ${protocol} --dport 7946 -j DROP`),
+  )
+  try {
+    for (const rule of [`-s ${addresses} -d ${addresses} -j ACCEPT`, ...rules])
+      await execute(`iptables --wait -t raw -A PREROUTING ${rule}`)
+    return await work()
+  } finally {
+    await execute('iptables --wait -t raw -F PREROUTING')
+  }
+}
+
 /** Returns the id of a pod's Node.js process. `/proc` lists only the processes of the cluster. */
 export function pidOf({ name }: Pod): number {
   const isService = (pid: string): boolean => {
