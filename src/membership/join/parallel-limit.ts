@@ -11,7 +11,7 @@ const FIRST_LIMIT = 4
 const MAX_LIMIT = 32
 export const SLOW_MS = 1000
 /** A seed that has accepted the connection counts for this many times `SLOW_MS`, because it may be hung. */
-const PATIENCE = 5
+const CONNECTED_CHECKS = 5
 
 export interface Contact {
   readonly done: Promise<unknown>
@@ -32,10 +32,10 @@ export function parallelLimit(driver: Pick<Driver, 'after'>) {
     counted.delete(contact)
     beginNext()
   }
-  const count = (contact: Contact, patience: number): void => {
+  const count = (contact: Contact, checksLeft: number): void => {
     const check = (): void => {
       if (!contact.isConnected()) limit = Math.min(limit + 1, MAX_LIMIT)
-      if (contact.isConnected() && patience > 1) count(contact, patience - 1)
+      if (contact.isConnected() && checksLeft > 1) count(contact, checksLeft - 1)
       else release(contact)
     }
     counted.set(contact, driver.after(SLOW_MS, check))
@@ -46,7 +46,7 @@ export function parallelLimit(driver: Pick<Driver, 'after'>) {
         const contact = begin()
         resolve()
         if (contact === undefined) return
-        count(contact, PATIENCE)
+        count(contact, CONNECTED_CHECKS)
         const end = (): void => release(contact)
         contact.done.then(end, end)
       })

@@ -44,6 +44,16 @@ describe('D-10: the cost of checking the seeds', () => {
     )
   })
 
+  it('is four connections a round for a lone process with a range of ports', async () => {
+    const world = new World()
+    const pod = world.add('10.0.0.1', { bind: '10.0.0.1:7946-7995' })
+    await world.finish(pod.join(['10.0.0.1']))
+    await world.run(10_000)
+    pod.dialled.length = 0
+    await world.run(200_000)
+    assert.ok(Math.abs(pod.dialled.length - 400) < 60, `${pod.dialled.length} connections`)
+  })
+
   it('is one connection at a time to an address that is silent', async () => {
     const world = new World()
     const pod = world.add('10.0.0.1')
@@ -79,6 +89,17 @@ describe('a cluster finds', () => {
     await world.run(300_000)
     await world.deploy('far', ['10.1.0.1'], QUIET)
     await world.until(() => pods.every(({ size }) => size === 6), { withinMs: 5 * 3000 })
+  })
+
+  it('a name that comes up late, although a retired address is among the seeds too', async () => {
+    const world = new World()
+    const pods = await world.deploy('web', ips(0, 2))
+    for (const ip of ['10.1.0.1', '10.8.0.1']) world.machineAt(ip)
+    world.dns('far', ['10.1.0.1'])
+    for (const pod of pods) await world.finish(pod.join(['web', '10.8.0.1', 'far']))
+    await world.run(30_000)
+    await world.deploy('far', ['10.1.0.1'])
+    await world.until(() => pods.every(({ size }) => size === 3), { withinMs: 20_000 })
   })
 
   it('its seed soon after the start, whatever seedIntervalMs is', async () => {
