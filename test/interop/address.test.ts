@@ -70,6 +70,8 @@ interopTest(
         await node.join([known.address])
         await assert.rejects(node.join(['6.6.6.1']), /allowedCidrs.*secretKey/)
       }
+      // The members don't gossip to these agents, and the agents' own gossip can miss one.
+      for (const agent of agents) await agent.join([known.address])
       await sleep(20_000)
       for (const node of nodes) {
         assert.deepEqual([...(await node.view()).keys()].sort(), ['first', 'hub', 'second'])
