@@ -68,7 +68,7 @@ process.once('exit', () => {
   if (existsSync(pidFile)) killIfRunning(Number(readFileSync(pidFile, 'utf8')), 'SIGKILL')
   rmSync(folder, { recursive: true })
 })
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(1))
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(1))
 
 const startedAt = performance.now()
 const keys = [Math.random(), Math.random(), Math.random()] as const

@@ -52,6 +52,7 @@ for (const { how, label, programs } of [
           name,
           address,
           state,
+          isReady: true,
           tags,
           seesAlive: programs.length,
           problems: [],

@@ -21,7 +21,7 @@ for (const program of ['agent', 'serf'] as const) {
             return state === 'alive' && tags?.ready === (ready ? undefined : 'no') ? undefined : JSON.stringify(tags)
           })
         }
-        assert.deepEqual(go.errors, [])
+        assert.deepEqual([go.errors, node.member('go')?.isReady], [[], true])
       } finally {
         await node.close()
       }

@@ -40,7 +40,7 @@ spawnSync('sh', ['-c', cleanUp])
 process.once('exit', () => {
   spawn('sh', ['-c', cleanUp], { detached: true, stdio: 'ignore' }) // Outlives this process.
 })
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit())
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit())
 
 async function start(name: string): Promise<void> {
   const options = ['--rm', '--detach', `--name=lab-${name}`, `--hostname=${name}`, '--network=lab']

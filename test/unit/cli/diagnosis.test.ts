@@ -11,7 +11,7 @@ function contacted(one: ListedMember, known: readonly ListedMember[]): Contacted
 }
 
 function listed(name: string, ip: string): ListedMember {
-  return { name, address: new Address(parseIp(ip) as Uint8Array, 7946), state: 'alive', tags: {} }
+  return { name, address: new Address(parseIp(ip) as Uint8Array, 7946), state: 'alive', isReady: true, tags: {} }
 }
 
 it('names the IP versions if a member does not see another one as alive, and only one of them has IPv4', () => {
