@@ -11,7 +11,7 @@ import { promisify } from 'node:util'
 
 const folder = relative('.', join(import.meta.dirname, '..')) || '.'
 const haproxy = 'haproxy=haproxy -W -db -C /lab -f haproxy.cfg -f statistics.cfg'
-const handler = "-event-handler='member-join,member-leave,member-failed=sh /lab/serf-handler.sh'"
+const handler = "-event-handler='member-join,member-update,member-leave,member-failed=sh /lab/serf-handler.sh'"
 const withAgent = (agent: string) => ({
   balancer: [haproxy, `agent=${agent} -retry-join=members ${handler}`],
   web: [`web=node ${folder}/containers/web.mjs`, `agent=${agent} -retry-join=members -tag=role=web -tag=port=3000`],
