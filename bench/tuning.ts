@@ -1,5 +1,5 @@
 // Prints the figures under "Tuning" and "Why was a healthy member marked dead?" in docs/guide/failure-detection.md,
-// from simulated clusters of ten members with 1% packet loss.
+// from simulated clusters of ten members with 1% packet loss. Times are medians.
 //
 //   npm run bench bench/tuning.ts                   50 seeds for each row
 //   npm run bench -- bench/tuning.ts --seeds 10
@@ -10,6 +10,7 @@ const OPTIONS: readonly SimMemberOptions[] = [
   {},
   { probeIntervalMs: 500, probeTimeoutMs: 250 },
   { suspicionMult: 8 },
+  { suspicionMult: 8, unreachableMult: 8 },
   { profile: 'wan' },
 ]
 const PAUSES_MS = [1000, 2000, 4000, 6000, 10_000]
@@ -18,24 +19,33 @@ const WAIT = { withinMs: 600_000, everyMs: 50 }
 const { values } = parseArgs({ options: { seeds: { type: 'string', default: '50' } } })
 const seeds = Array.from({ length: Number(values.seeds) }, (_, index) => index + 1)
 
-console.log('| a machine goes down, with options | dead after (median) | its job fails over after (median) |')
-console.log('| --- | --- | --- |')
+console.log('| options | failed machine: dead after | its job fails over after | hung process: dead after |')
+console.log('| --- | --- | --- | --- |')
 for (const options of OPTIONS) {
-  const deadMs: number[] = []
-  const failoverMs: number[] = []
+  const [failoverMs, deadMs, hungMs]: [number[], number[], number[]] = [[], [], []]
   for (const seed of seeds) {
     const cluster = await started(seed, options)
-    const owner = cluster.member('m-1').owners('job')[0]!.name
-    const peers = cluster.names.filter((name) => name !== owner).map((name) => cluster.member(name))
+    const [owner, hung] = cluster
+      .member('m-1')
+      .owners('job', 2)
+      .map(({ name }) => name) as [string, string]
+    const peers = cluster.names.filter((name) => name !== owner && name !== hung).map((name) => cluster.member(name))
+    const isDead = (name: string) => () => peers.every((peer) => peer.member(name)?.state === 'dead')
     const crashedAt = cluster.now
     cluster.crash(owner, { how: 'unplugged' })
-    await cluster.until(() => peers.some((peer) => peer.isOwner('job')), WAIT)
+    await cluster.until(() => cluster.member(hung).isOwner('job'), WAIT)
     failoverMs.push(cluster.now - crashedAt)
-    await cluster.until(() => cluster.allSee(owner, 'dead'), WAIT)
+    await cluster.until(isDead(owner), WAIT)
     deadMs.push(cluster.now - crashedAt)
+    await cluster.restart(owner)
+    await cluster.run(60_000)
+    const pausedAt = cluster.now
+    cluster.pause(hung)
+    await cluster.until(isDead(hung), WAIT)
+    hungMs.push(cluster.now - pausedAt)
     await cluster.close()
   }
-  console.log(`| ${JSON.stringify(options)} | ${median(deadMs)} | ${median(failoverMs)} |`)
+  console.log(`| ${JSON.stringify(options)} | ${median(deadMs)} | ${median(failoverMs)} | ${median(hungMs)} |`)
 }
 
 console.log(`\n| a member pauses for | suspected, of ${seeds.length} | declared dead | rejoined |`)

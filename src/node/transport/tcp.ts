@@ -13,8 +13,9 @@ import { TcpStream } from './stream.ts'
  *  streams (driver/streams.ts) and 512 connections for messages. */
 const MAX_ACCEPTED = 1024
 /** The maximum number of new connections that wait until this process accepts them. In a join burst, many members
- *  connect at once. */
-const BACKLOG = 511
+ *  connect at once. And a blocked process whose queue is full looks like a failed machine, so this is the most that
+ *  Linux allows by default. */
+const BACKLOG = 4096
 
 const trace = tracer('node:tcp')
 

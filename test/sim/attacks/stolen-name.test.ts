@@ -10,6 +10,8 @@ test('D-12: a running member keeps its name after a forged leave message', async
   await cluster.settle()
   const attacker = await Attacker.start(cluster, { onMessage: ackPings })
   const leave = { type: 'dead', node: 'm-2', from: 'm-2', incarnation: 50 } as const
+  attacker.sendSerf([{ type: 'leave', lamportTime: 50, node: 'm-2', prune: false }], addressOf(cluster, 'm-1'))
+  await cluster.until(() => cluster.member('m-1').member('m-2')?.state === 'leaving', { everyMs: 0 })
   for (const name of ['m-1', 'm-3', 'm-4']) {
     attacker.send([leave, attacker.alive('m-2', { incarnation: 60 })], addressOf(cluster, name))
   }

@@ -55,7 +55,8 @@ describe('explain', () => {
     const suspecter = firstSuspecterOf(cluster, 'm-4')
     const explanation = cluster.member(suspecter).explain('m-4')
     assert.equal(explanation.state, 'dead')
-    const wanted = ['no-ack', 'indirect-ping-sent', 'nack-received', 'probe-failed', 'suspected', 'confirmed', 'dead']
+    const wanted = ['no-ack', 'indirect-ping-sent', 'nack-received', 'probe-failed', 'suspected', 'confirmed']
+    wanted.push('machine-unreachable', 'dead')
     assertInOrder(kinds(explanation), wanted)
     // A suspected member may be probed again, with other helpers.
     const helpers = new Set<string>()
@@ -73,8 +74,6 @@ describe('explain', () => {
       ends.toSorted((one, other) => other - one),
       'each confirmation shortens the suspicion',
     )
-    const death = explanation.entries.find((entry) => entry.kind === 'dead')
-    assert.ok(Math.abs((death?.atMs ?? 0) - (ends.at(-1) ?? 0)) < 1 || death?.by !== suspecter)
     const times = explanation.entries.map(({ atMs }) => atMs)
     assert.deepEqual(
       times,

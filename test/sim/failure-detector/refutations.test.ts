@@ -36,7 +36,7 @@ function declaredDeadBy(cluster: Cluster): string[] {
 
 describe('a refutation that one member has missed', () => {
   // The second case turns off the other rules against false deaths, so that only the resent refutation remains.
-  const alone = { confirmDead: false, finalPings: false }
+  const alone = { confirmDead: false, targetedProbes: false }
   for (const [kind, more] of [
     ['with all rules against false deaths', {}],
     ['without the other rules against false deaths', alone],

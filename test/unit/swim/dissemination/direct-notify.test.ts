@@ -147,11 +147,10 @@ describe('a member that has missed a refutation of this member', () => {
     assert.equal(made.packets().length, 1)
   })
 
-  it('a suspicion that is not stale is refuted by gossip only, unless its author is considered dead', () => {
+  it('a suspicion that is not stale is refuted by gossip, and directly to its author', () => {
     const made = afterRefutation()
-    made.receiveFrom(at(3), suspect('m1', 2, 'm3'))
-    assert.deepEqual([made.packets(), made.incarnation('m1'), made.swim.queued], [[], 3, 1])
-    made.receive(dead('m4', 1))
+    made.receiveFrom(at(4), suspect('m1', 2, 'm3'))
+    assert.deepEqual([made.packets(), made.incarnation('m1'), made.swim.queued], [[], 3, 1], 'only forwarded')
     made.receiveFrom(at(4), suspect('m1', 3, 'm4'))
     const [sent, ...others] = made.packets()
     assert.deepEqual(others, [])

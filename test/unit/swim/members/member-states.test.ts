@@ -86,8 +86,11 @@ describe('SWIM §4.2: messages about another member', () => {
     assert.equal(made.status('m2'), 'alive')
   })
 
-  it('a suspect message raises the incarnation of a member that is suspect, dead or left', () => {
-    for (const first of [suspect('m2', 1), dead('m2', 1), left('m2', 1)]) {
+  it('a suspect message raises the incarnation of a member that is suspect or dead, but not of one that left', () => {
+    const afterLeave = bench()
+    afterLeave.receive(left('m2', 1), suspect('m2', 8), dead('m2', 8))
+    assert.equal(afterLeave.incarnation('m2'), 1)
+    for (const first of [suspect('m2', 1), dead('m2', 1)]) {
       const made = bench()
       made.receive(first, suspect('m2', 8))
       assert.equal(made.incarnation('m2'), 8)
