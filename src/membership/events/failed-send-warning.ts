@@ -1,7 +1,7 @@
 // The warning about a message or user event that was not sent.
-import { messageOf, RemoteError, TimeoutError, TransportError } from '../../base/errors.ts'
+
+import { messageOf, RemoteError, TimeoutError, TransportError, type WarningCode } from '../../base/errors.ts'
 import type { Driver } from '../../driver/driver.ts'
-import type { WarningCode } from '../../driver/warnings.ts'
 
 /** Returns `sent`, and keeps its error from crashing the process if the caller ignores it, as in `void sendToAll(…)`.
  *  Warns if nothing was sent, but not if a peer has failed, which is a normal result. */

@@ -50,7 +50,6 @@ export class Vivaldi {
   readonly #adjustments: number[] = new Array<number>(ADJUSTMENT_SAMPLES).fill(0)
   #adjustmentAt = 0
   #own: Coordinate
-  #resets = 0
 
   /** @param random for the direction in which members with equal coordinates move apart
    *  @param start the first coordinate of this member, which also sets the number of dimensions */
@@ -63,11 +62,6 @@ export class Vivaldi {
   /** The coordinate of this member. Each change creates a new object. */
   get own(): Coordinate {
     return this.#own
-  }
-
-  /** How often the coordinate was reset because the result was not a finite number. */
-  get resets(): number {
-    return this.#resets
   }
 
   /** Corrects the coordinate of this member by the round-trip time to the member `name`. If a value is rejected,
@@ -96,7 +90,6 @@ export class Vivaldi {
     this.#filters.set(name, samples)
     this.#adjustments[this.#adjustmentAt] = sample
     this.#adjustmentAt = (this.#adjustmentAt + 1) % ADJUSTMENT_SAMPLES
-    if (!isNumber) this.#resets++
     this.#own = isNumber ? draft : this.#origin
     return undefined
   }

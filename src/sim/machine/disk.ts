@@ -34,7 +34,7 @@ export class SimDisk implements Storage {
   readonly effects: Record<DiskFault, number> = { full: 0, 'read-only': 0, sync: 0, stuck: 0 }
   /** Called with a description when a fault is set or cleared, and when the disk is erased.
    *  @internal */
-  onChange: ((description: string, isFault: boolean) => void) | undefined
+  onChange: ((description: string) => void) | undefined
   #fault: DiskFault | undefined
   #waitingOperations: (() => void)[] = []
 
@@ -44,8 +44,7 @@ export class SimDisk implements Storage {
   }
 
   set fault(fault: DiskFault | undefined) {
-    if (fault !== this.#fault)
-      this.onChange?.(fault === undefined ? 'disk works again' : DISK_FAULTS[fault], fault !== undefined)
+    if (fault !== this.#fault) this.onChange?.(fault === undefined ? 'disk works again' : DISK_FAULTS[fault])
     this.#fault = fault
     if (fault === 'stuck') return
     for (const resume of this.#waitingOperations.splice(0)) resume()
@@ -62,7 +61,7 @@ export class SimDisk implements Storage {
   erase(): void {
     this.fault = undefined
     this.#files.clear()
-    this.onChange?.('disk is replaced with an empty one', true)
+    this.onChange?.('disk is replaced with an empty one')
   }
 
   /** Returns a file's content, or `undefined` if it doesn't exist. Ignores faults. */

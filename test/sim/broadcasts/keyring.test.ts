@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { KeyringError } from '../../../src/membership/broadcasts/keyring.ts'
+import type { Membership } from '../../../src/membership/membership.ts'
 import { parseKeyringFile } from '../../../src/serf/files/keyring-file.ts'
-import type { Cluster, SimMemberOptions } from '../../../src/sim/cluster.ts'
+import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { formatKey } from '../../../src/wire/layers/keyring.ts'
 import { forEachSeed } from '../support/seeds.ts'
 
@@ -102,7 +103,7 @@ describe('keys of a running cluster', () => {
             assert.ok(error instanceof KeyringError)
             assert.match(
               error.message,
-              force ? /^3\/3 nodes reported failure: / : /^3\/3 members don't have the secret key/,
+              force ? /^3\/3 nodes reported failure: / : /^nothing was changed: 3\/3 members don't have the secret key/,
             )
             return true
           }),
@@ -121,7 +122,7 @@ describe('keys of a running cluster', () => {
       await cluster.finish(
         assert.rejects(
           keyring.remove(OLD),
-          /^KeyringError: 3\/3 nodes reported failure: m-\d: removing the primary key/,
+          /^KeyringError: nothing was changed: 3\/3 members still encrypt with the secret key/,
         ),
       )
       assert.deepEqual([...(await cluster.finish(keyring.list())).keys], [[formatKey(OLD), 3]])
@@ -139,9 +140,7 @@ describe('keys of a running cluster', () => {
       await cluster.finish(
         assert.rejects(keyring.install(NEW), /^KeyringError: 1\/3 nodes reported failure: m-3: Failed to write/),
       )
-      await cluster.finish(
-        assert.rejects(keyring.use(NEW), /1\/3 members don't have the secret key, or didn't confirm it: m-3/),
-      )
+      await cluster.finish(assert.rejects(keyring.use(NEW), /1\/3 members don't have the secret key: m-3/))
       assert.deepEqual(fileOf(cluster, 'm-3'), [formatKey(OLD)])
       cluster.host('m-3').machine.disk.fault = undefined
       await cluster.finish(keyring.install(NEW))
@@ -159,7 +158,7 @@ describe('keys of a running cluster', () => {
       async (cluster) => {
         await cluster.start(1)
         const { keyring } = cluster.member('m-1')
-        assert.deepEqual((await cluster.finish(keyring.install(NEW))).answered, 1)
+        assert.deepEqual((await cluster.finish(keyring.install(NEW))).responded, 1)
         assert.deepEqual([...(await cluster.finish(keyring.list())).keys.values()], [1, 1])
         await cluster.start(1)
         await cluster.settle()
@@ -180,6 +179,113 @@ describe('keys of a running cluster', () => {
       const rejected = /^KeyringError: 2\/2 nodes reported failure: .*No keyring to modify \(encryption not enabled\)/
       await cluster.finish(assert.rejects(cluster.member('m-1').keyring.install(NEW), rejected))
     })
+  })
+})
+
+describe('a rotation while a member is unreachable', () => {
+  const options: SimMemberOptions = { secretKey: OLD }
+  const NAMED = { code: 'ERR_KEYRING', message: /no response from m-3\. .*10 minutes.*forceLeave/ }
+  const steps = ({ keyring }: Membership) => [
+    () => keyring.install(NEW),
+    () => keyring.use(NEW),
+    () => keyring.remove(OLD),
+  ]
+
+  for (const done of [0, 1]) {
+    const test = `rejects each try of the steps after step ${done}, and locks nobody out`
+    it(test, () =>
+      forEachSeed({ file: import.meta.url, test }, 2, { options }, async (cluster) => {
+        await cluster.start(3)
+        await cluster.settle()
+        const all = steps(cluster.member('m-1'))
+        for (const step of all.slice(0, done)) await cluster.finish(step())
+        cluster.partition([['m-1', 'm-2'], ['m-3']])
+        for (const step of all.slice(done))
+          for (const _try of [1, 2]) await cluster.finish(assert.rejects(step(), NAMED))
+        assert.equal((await cluster.finish(cluster.member('m-1').keyring.list())).members, 2)
+        cluster.heal()
+        await cluster.settle({ withinMs: 120_000 })
+        for (const step of all) await cluster.finish(step())
+      }),
+    )
+  }
+
+  for (const [test, excuse] of [
+    ['goes on after forceLeave', (cluster) => cluster.finish(cluster.member('m-2').forceLeave('m-3'))],
+    ['goes on after ten minutes', (cluster) => cluster.run(70_000)],
+  ] satisfies [string, (cluster: Cluster) => Promise<void>][]) {
+    it(test, () =>
+      forEachSeed({ file: import.meta.url, test, checked: 0 }, 1, { options }, async (cluster) => {
+        await cluster.start(3)
+        await cluster.settle()
+        cluster.crash('m-3')
+        await cluster.run(540_000)
+        await cluster.finish(assert.rejects(cluster.member('m-1').keyring.install(NEW), NAMED))
+        await excuse(cluster)
+        for (const step of steps(cluster.member('m-1'))) await cluster.finish(step())
+      }),
+    )
+  }
+
+  it("doesn't remove a key that a member still encrypts with", async () => {
+    await using cluster = new Cluster({
+      seed: 1,
+      options: (name) => ({ secretKey: name === 'm-2' ? [OLD, NEW] : [NEW, OLD] }),
+    })
+    await cluster.start(2)
+    await cluster.settle()
+    const { keyring } = cluster.member('m-1')
+    await cluster.finish(assert.rejects(keyring.remove(OLD), /nothing was changed: .* still encrypt .*: m-2/))
+    assert.equal((await cluster.finish(keyring.list())).keys.get(formatKey(OLD)), 2)
+  })
+})
+
+describe('a keyring file and `secretKey`', () => {
+  const THIRD = new Uint8Array(24).fill(3)
+  /** Starts m-2 with `first`, and again with `second` and the file of the first run. Returns its warnings after that. */
+  async function restartWith(first: Uint8Array[], second: Uint8Array[], waitMs = 0): Promise<readonly string[]> {
+    let secretKey = first
+    const warnings: string[] = []
+    await using cluster = new Cluster({
+      seed: 1,
+      options: (name) => (name === 'm-1' ? { secretKey: second } : { secretKey, keyringPath: PATH }),
+      service: ({ name, membership }) =>
+        membership.on('warning', ({ code, message }) => name === 'm-2' && warnings.push(`${code}: ${message}`)),
+    })
+    await cluster.start(2)
+    cluster.crash('m-2')
+    secretKey = second
+    warnings.length = 0
+    await cluster.restart('m-2')
+    await cluster.run(waitMs)
+    return warnings
+  }
+
+  for (const [what, first, second] of [
+    ['another key', [OLD], [NEW]],
+    ['one more key', [OLD], [OLD, NEW]],
+    ['another primary key', [OLD, NEW], [NEW, OLD]],
+    ['one key less', [NEW, OLD], [NEW]],
+  ] satisfies [string, Uint8Array[], Uint8Array[]][]) {
+    it(`cause a warning with the path at the start if secretKey has ${what}`, async () => {
+      const [warning = ''] = await restartWith(first, second)
+      assert.match(
+        warning,
+        /^option-ignored: secretKey is ignored, because the keyring file \/etc\/rollcall\/keys.json /,
+      )
+    })
+  }
+
+  it('cause no warning if they only differ in the order of the other keys', async () => {
+    assert.deepEqual(await restartWith([OLD, NEW, THIRD], [OLD, THIRD, NEW]), [])
+  })
+
+  it('cause errors that name the file if its key is wrong', async () => {
+    const warnings = await restartWith([OLD], [NEW], 30_000)
+    assert.ok(
+      warnings.some((text) => text.startsWith('join-failed') && text.includes(PATH)),
+      warnings.join('\n'),
+    )
   })
 })
 

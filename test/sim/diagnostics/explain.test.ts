@@ -206,7 +206,6 @@ describe('round-trip times', () => {
     }
     assert.equal(member.coordinate(), member.coordinate('m-1'))
     assert.ok(Object.isFrozen(member.coordinate('m-2')))
-    assert.deepEqual(member.stats().coordinates, { resets: 0, rejected: 0, zeroRtts: 0 })
   })
 
   it('ping() returns the true value, also for several pings at once, and rejects with TimeoutError if the member is dead', async () => {

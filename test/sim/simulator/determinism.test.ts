@@ -13,12 +13,13 @@ describe('a run with all kinds of faults', () => {
   })
 
   it('contains each fault, and each fault has an effect', () => {
-    const { injected, effects, dropped, diskFailures } = firstRun
+    const { text, effects, dropped, diskFailures } = firstRun
     const unused = (counts: object): string[] =>
       Object.entries(counts)
         .filter(([, count]) => count === 0)
         .map(([name]) => name)
-    assert.deepEqual([unused(injected), unused(effects), unused(diskFailures)], [[], [], []])
+    assert.deepEqual([unused(effects), unused(diskFailures)], [[], []])
+    for (const fault of ['leaves', 'paused', 'cut', 'partition']) assert.match(text, new RegExp(` ${fault}\\b`))
     const causes = Object.entries(dropped).map(([cause, { packets }]) => [cause, packets] as const)
     // The run sets no packet rule, and no member sends to an address without a host.
     assert.deepEqual(unused(Object.fromEntries(causes)).sort(), ['no-host', 'rule'])

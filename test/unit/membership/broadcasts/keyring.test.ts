@@ -56,10 +56,10 @@ describe('membership.keyring', () => {
   it('sends a key, given as bytes or base64, to all members, and resolves if all confirm', async () => {
     const { keys, requests } = setUp()
     const result = await keys.install(K2)
-    assert.deepEqual([result.members, result.answered, result.errors.size, result.missing], [3, 3, 0, []])
+    assert.deepEqual([result.members, result.responded, result.errors.size, result.missing], [3, 3, 0, []])
     assert.ok(Object.isFrozen(result))
     await keys.remove(formatKey(K1), { relayFactor: 3 })
-    assert.deepEqual(requests, ['install 2,2 0', 'remove 1,1 3'])
+    assert.deepEqual(requests, ['install 2,2 0', 'list  3', 'remove 1,1 3'])
   })
 
   it('does not expect a response from a member that has died or left since the request', async () => {
@@ -107,14 +107,14 @@ describe('membership.keyring', () => {
     assert.equal(message, '1/3 nodes reported failure: m-2: requested key is not in the keyring')
     assert.deepEqual([...result.errors], [['m-2', 'requested key is not in the keyring']])
     assert.deepEqual([...result.messages], [...result.errors])
-    assert.deepEqual([result.members, result.answered, result.missing], [3, 2, ['m-3']])
+    assert.deepEqual([result.members, result.responded, result.missing], [3, 2, ['m-3']])
   })
 
   it('rejects if members do not respond', async () => {
     const { keys } = setUp({ install: [{ from: 'us', payload: response() }] })
     const { message, result } = await errorOf(keys.install(K1))
-    assert.equal(message, '1/3 nodes reported success; no response from m-2, m-3')
-    assert.deepEqual([result.members, result.answered], [3, 1])
+    assert.match(message, /^1\/3 nodes reported success; no response from m-2, m-3\. /)
+    assert.deepEqual([result.members, result.responded], [3, 1])
   })
 
   it('sends the request again if a member did not respond, and the last response of each counts', async () => {
@@ -128,8 +128,8 @@ describe('membership.keyring', () => {
         return ['us', 'm-3'].map((from) => ({ from, payload: response() }))
       },
     })
-    const { members, answered } = await keys.install(K1)
-    assert.deepEqual([members, answered, round], [3, 3, 2])
+    const { members, responded } = await keys.install(K1)
+    assert.deepEqual([members, responded, round], [3, 3, 2])
   })
 
   it('an invalid response counts as a refusal', async () => {
@@ -175,10 +175,7 @@ describe('keys.use', () => {
     ] as const) {
       const { keys, requests } = setUp({ list })
       const { message } = await errorOf(keys.use(K2))
-      assert.ok(
-        message.startsWith("1/3 members don't have the secret key, or didn't confirm it: m-2; nothing was changed"),
-        message,
-      )
+      assert.match(message, /^nothing was changed: .* m-2\b/)
       assert.deepEqual(requests, new Array(rounds).fill('list  0'))
     }
   })
@@ -218,7 +215,7 @@ describe('concurrent calls', () => {
 
   it('run one after the other, each with its own check', async () => {
     const { keys, end, begun } = slow()
-    const all = [keys.install(K2), keys.use(K2), keys.list(), keys.remove(K1)]
+    const all = [keys.install(K2), keys.use(K2), keys.list(), keys.remove(K2)]
     assert.equal(await begun(), 'install')
     await end()
     assert.equal(await begun(), 'install list')
@@ -227,7 +224,9 @@ describe('concurrent calls', () => {
     await end()
     assert.equal(await begun(), 'install list use list')
     await end()
-    assert.equal(await begun(), 'install list use list remove')
+    assert.equal(await begun(), 'install list use list list')
+    await end()
+    assert.equal(await begun(), 'install list use list list remove')
     await end()
     await Promise.all(all)
   })
@@ -236,10 +235,10 @@ describe('concurrent calls', () => {
     const { keys } = setUp({ install: [], list: [] })
     const first = keys.install(K1)
     const list = keys.list()
-    const second = keys.remove(K1)
+    const second = keys.use(K1, { force: true })
     await errorOf(first)
     await errorOf(list)
-    assert.equal((await second).answered, 3)
+    assert.equal((await second).responded, 3)
   })
 })
 

@@ -309,10 +309,10 @@ describe('queries', () => {
 describe('the query event', () => {
   it('has the requester, the payload and the time left', () => {
     const { queries } = setUp()
-    const { name, from, lamportTime, deadlineMs, payload, unpack } = queries.eventOf(received())
-    assert.deepEqual([name, from, lamportTime, deadlineMs, unpack()], ['load', 'm-2', 5, 2500, 42])
-    assert.deepEqual(payload, packPayload(42))
-    assert.equal(queries.eventOf(received({ deadline: 900 })).deadlineMs, 0)
+    const { name, from, lamportTime, remainingMs, payload, unpack } = queries.eventOf(received())
+    assert.deepEqual([name, from, lamportTime, remainingMs, unpack()], ['load', 'm-2', 5, 2500, 42])
+    assert.deepEqual(payload, Buffer.from(packPayload(42)))
+    assert.equal(queries.eventOf(received({ deadline: 900 })).remainingMs, 0)
     const own = received()
     assert.notEqual(queries.eventOf(own).payload.buffer, own.payload.buffer, 'a listener can transfer the payload')
   })

@@ -46,10 +46,9 @@ describe('coordinates', () => {
     assert.equal(coordinates.addRtt('m2', 20, null), undefined)
     assert.equal(coordinates.addRtt('m2', 20, new Uint8Array(0)), undefined)
     assert.deepEqual(coordinates.of('m1'), freshCoordinate())
-    assert.equal(coordinates.stats.rejected, 0)
   })
 
-  test('rejects and counts a coordinate that is not finite, and a round-trip time of 11 s', () => {
+  test('rejects a coordinate that is not finite, and a round-trip time of 11 s', () => {
     const coordinates = newCoordinates()
     const before = coordinates.of('m1')
     const notANumber = { ...NEAR, vector: [Number.NaN, 0, 0, 0, 0, 0, 0, 0] }
@@ -57,15 +56,14 @@ describe('coordinates', () => {
     assert.match(coordinates.addRtt('m2', 11_000, encodeCoordinate(NEAR)) ?? '', /11 s/)
     assert.match(coordinates.addRtt('m2', 20, Uint8Array.of(2, 0x80)) ?? '', /version 2/)
     assert.match(coordinates.addRtt('m2', 20, Uint8Array.of(1, 0xc1)) ?? '', /./)
-    assert.equal(coordinates.stats.rejected, 4)
     assert.equal(coordinates.of('m1'), before)
     assert.equal(coordinates.of('m2'), undefined)
   })
 
-  test('accepts and counts a round-trip time of 0 ms', () => {
+  test('accepts a round-trip time of 0 ms', () => {
     const coordinates = newCoordinates()
     assert.equal(coordinates.addRtt('m2', 0, encodeCoordinate(NEAR)), undefined)
-    assert.deepEqual(coordinates.stats, { resets: 0, rejected: 0, zeroRtts: 1 })
+    assert.deepEqual(coordinates.of('m2'), NEAR)
   })
 
   test('remove drops the coordinate of a member', () => {
@@ -124,13 +122,14 @@ describe('coordinates in Serf', () => {
     mesh.feed(one, alive(2))
     mesh.silent.add('ghost-2')
     const payload = encodeCoordinate({ ...NEAR, error: Number.NaN })
-    for (let at = 0; at < 20 && one.serf.coordinates?.stats.rejected === 0; at++) {
+    for (let at = 0; at < 20; at++) {
       mesh.forgetSent()
       mesh.run(500)
       const ping = mesh.sent.find(({ to, message }) => to === 'ghost-2' && message.type === 'ping')?.message
-      if (ping?.type === 'ping') mesh.feed(one, { type: 'ack', seqNo: ping.seqNo, payload })
+      if (ping?.type !== 'ping') continue
+      mesh.feed(one, { type: 'ack', seqNo: ping.seqNo, payload })
+      break
     }
-    assert.equal(one.serf.coordinates?.stats.rejected, 1)
     const warnings = one.takeNotices().flatMap((notice) => (notice.type === 'warning' ? [notice.code] : []))
     assert.deepEqual(warnings, ['message-invalid'])
     assert.equal(one.stateOf('ghost-2'), 'alive')

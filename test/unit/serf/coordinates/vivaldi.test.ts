@@ -271,7 +271,6 @@ describe('an update', () => {
     }
     assert.notEqual(vivaldi.update('m2', near, Number.NaN), undefined)
     assert.equal(vivaldi.own, before)
-    assert.equal(vivaldi.resets, 0)
   })
 
   test('rejects a valid coordinate that would move this member too far, without any change', () => {
@@ -287,7 +286,6 @@ describe('an update', () => {
     const malicious = coordinate([first + 1.2e-6, ...others], { error: 0, adjustment, height: 19 })
     assert.match(us.update('malicious', malicious, 0.4) ?? '', /would move this member more than 20 s away/)
     assert.equal(us.own, before)
-    assert.equal(us.resets, 0)
     assert.ok(Math.abs(distance(us.own, near) - 0.01) < 0.001)
     // The rejected update has changed neither the round-trip times nor the adjustments.
     for (const vivaldi of [us, untouched]) vivaldi.update('malicious', near, 0.02)
@@ -310,10 +308,9 @@ describe('an update', () => {
     }
   })
 
-  test('resets the coordinate if the result is not finite, and counts that', () => {
+  test('resets the coordinate if the result is not finite', () => {
     const vivaldi = new Vivaldi(new Random(1), coordinate([1e300, 0, 0, 0, 0, 0, 0, 0]))
     assert.equal(vivaldi.update('m2', near, 0.01), undefined)
-    assert.equal(vivaldi.resets, 1)
     assert.deepEqual(vivaldi.own, freshCoordinate())
   })
 })

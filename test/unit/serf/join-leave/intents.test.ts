@@ -378,7 +378,7 @@ describe('forged and excessive intents', () => {
       mesh.feed(us, ...messages)
     }
     mesh.run(5000)
-    const { size } = us.serf
+    const size = us.serf.members().length
     const before = us.serf.queued
     us.takeNotices()
     for (let lamportTime = 5; lamportTime < 6000; lamportTime++) mesh.feedSerf(us, joinIntent('ghost-2', lamportTime))
@@ -439,7 +439,7 @@ function cluster(count: number) {
   const machines = Array.from({ length: count }, (_, at) => mesh.add(`m-${at + 1}`, at + 1))
   for (const machine of machines.slice(1)) mesh.join(machine, machines[0] as Machine)
   mesh.run(10_000)
-  for (const machine of machines) assert.equal(machine.serf.size, count)
+  for (const machine of machines) assert.equal(machine.serf.members().length, count)
   return { mesh, machines }
 }
 

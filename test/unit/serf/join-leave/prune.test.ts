@@ -23,7 +23,7 @@ describe('a leave intent with prune', () => {
     const [notice, ...more] = us.takeNotices()
     assert.ok(notice?.type === 'member-reap' && more.length === 0)
     assert.deepEqual([notice.member.state, notice.previous?.state], ['left', 'left'])
-    assert.equal(us.serf.size, 1)
+    assert.equal(us.serf.members().length, 1)
   })
 
   it('removes nothing if it is old', () => {

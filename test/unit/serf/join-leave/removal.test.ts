@@ -23,7 +23,7 @@ describe('removeExpired', () => {
     assert.deepEqual(us.takeNotices(), [])
     mesh.run(1000)
     assert.equal(us.serf.member('ghost-2'), undefined)
-    assert.equal(us.serf.size, 1)
+    assert.equal(us.serf.members().length, 1)
     const [notice, ...more] = us.takeNotices()
     assert.ok(notice?.type === 'member-reap' && more.length === 0)
     assert.deepEqual([notice.member.name, notice.member.state], ['ghost-2', 'dead'])
@@ -35,7 +35,7 @@ describe('removeExpired', () => {
     const { mesh, us } = withPeer(OPTIONS)
     mesh.feed(us, dead(2))
     mesh.run(HOUR_MS + 1000)
-    assert.equal(us.serf.size, 1)
+    assert.equal(us.serf.members().length, 1)
     assert.match(us.serf.snapshot(), /^alive: ghost-2 10\.0\.0\.2:7946\nnot-alive: ghost-2$/m)
   })
 

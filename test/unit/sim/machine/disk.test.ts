@@ -42,7 +42,7 @@ describe('sim/machine/disk.ts', () => {
   it('each fault is reported, and counts the operations that it affects', async () => {
     const disk = new SimDisk()
     const changes: string[] = []
-    disk.onChange = (what, isFault) => changes.push(`${what}${isFault ? ' !' : ''}`)
+    disk.onChange = (what) => changes.push(what)
     const write = (): Promise<void> => disk.replaceFile(PATH, utf8('abc'))
     disk.fill(2)
     await assert.rejects(write(), /ENOSPC/)
@@ -59,12 +59,12 @@ describe('sim/machine/disk.ts', () => {
     disk.erase()
     assert.equal(disk.content(PATH), undefined)
     assert.deepEqual(changes, [
-      'disk is full !',
-      'disk is read-only !',
-      'disk fails to sync !',
-      'disk is stuck !',
+      'disk is full',
+      'disk is read-only',
+      'disk fails to sync',
+      'disk is stuck',
       'disk works again',
-      'disk is replaced with an empty one !',
+      'disk is replaced with an empty one',
     ])
   })
 
