@@ -5,7 +5,7 @@ import { concat, NO_BYTES } from '../../../../src/base/bytes.ts'
 import { DecodeError } from '../../../../src/base/errors.ts'
 import type { Host } from '../../../../src/driver/host.ts'
 import { MessageConnection } from '../../../../src/membership/connections/message-frames.ts'
-import { packPayload, unpack } from '../../../../src/membership/payloads.ts'
+import { packList, packPayload, unpack } from '../../../../src/membership/payloads.ts'
 import { nodeCipher } from '../../../../src/node/cipher.ts'
 import { nodeClock } from '../../../../src/node/clock.ts'
 import { fillWithEntropy } from '../../../../src/node/entropy.ts'
@@ -89,6 +89,20 @@ describe('a connection for messages', () => {
     await write(early.dialler, [Uint8Array.of(1)])
     const next = await write(early.dialler, [Uint8Array.of(2)])
     assert.throws(() => read(early.listener, next), DecodeError)
+  })
+
+  it('with a key, both sides reject a frame in plain text, even with the right tokens and number', () => {
+    const security = { label: NO_BYTES, keyring: undefined, cipher: nodeCipher }
+    const { dialler, listener } = open(KEY)
+    read(listener, taken(dialler))
+    for (const [from, to, role, number] of [
+      [dialler, listener, 'dialler', 2],
+      [listener, dialler, 'listener', 1],
+    ] as const) {
+      const payload = packList([from.connection.token, to.connection.token, number, Uint8Array.of(1)])
+      const frame = encodeStream(encodeStreamUser({ type: 'user', payload }), { security, role, nonce: undefined })
+      assert.throws(() => read(to, frame), /not encrypted/)
+    }
   })
 
   it('rejects a first frame whose random text is something else', () => {
