@@ -10,8 +10,8 @@ const ALL = NAMES.flatMap((name) => [`${name} query`, `${name} user-event`])
 const SETUP = { secretKey: new Uint8Array(32).fill(1), label: 'blue' }
 const WITH_SNAPSHOTS = { ...SETUP, snapshotPath: 'snapshot' }
 
-/** Starts the members. m-1 sends a user event and a query. Returns all packets that were sent. */
-async function startAndRecord(cluster: Cluster): Promise<Uint8Array[]> {
+/** Returns all packets that are sent during `action`. */
+async function record(cluster: Cluster, action: () => Promise<void>): Promise<Uint8Array[]> {
   const { network } = cluster.simulation
   const packets: Uint8Array[] = []
   const send = network.send.bind(network)
@@ -19,12 +19,19 @@ async function startAndRecord(cluster: Cluster): Promise<Uint8Array[]> {
     packets.push(packet.slice())
     send(socket, packet, to)
   }
-  await cluster.start(NAMES)
-  cluster.member('m-1').sendEvent('deploy')
-  cluster.member('m-1').query('clean-up')
-  await cluster.run(2000)
+  await action()
   network.send = send
   return packets
+}
+
+/** Starts the members. m-1 sends a user event and a query. Returns all packets that were sent. */
+function startAndRecord(cluster: Cluster): Promise<Uint8Array[]> {
+  return record(cluster, async () => {
+    await cluster.start(NAMES)
+    cluster.member('m-1').sendEvent('deploy')
+    cluster.member('m-1').query('clean-up')
+    await cluster.run(2000)
+  })
 }
 
 /** Sends the packets to m-1. Returns the events of these types that follow, each with its observer. */
@@ -99,6 +106,30 @@ describe('recorded packets of an encrypted cluster', () => {
         cluster.events.slice(before).filter(({ type }) => type === 'query'),
         [],
       )
+      await cluster.close()
+    })
+  }
+
+  for (const [test, options, isRepeated] of [
+    ['repeat a leave until the member refutes it, after a restart of all members', SETUP, true],
+    ["don't repeat the leave of a member that has rejoined, after a restart with snapshots", WITH_SNAPSHOTS, false],
+  ] as const) {
+    it(test, async () => {
+      const cluster = new Cluster({ seed: 1, options })
+      await cluster.start(NAMES)
+      // Each join advances the Lamport clock, so the leave has a higher time than the joins of a new cluster.
+      for (let joins = 0; joins < 10; joins++)
+        await cluster.finish(cluster.member('m-3').join([cluster.address('m-1')]))
+      await cluster.run(2000)
+      const packets = await record(cluster, () => cluster.leave('m-3'))
+      await cluster.run(2000)
+      for (const name of ['m-1', 'm-2']) cluster.crash(name)
+      for (const name of NAMES) await cluster.restart(name)
+      // The snapshot only protects m-3 once its peers have received its new join intent.
+      await cluster.run(5000)
+      const events = await replay(cluster, packets, ['member-leaving', 'member-left'])
+      assert.equal(events.length > 0, isRepeated, events.join())
+      assert.ok(cluster.allSee('m-3', 'alive'))
       await cluster.close()
     })
   }
