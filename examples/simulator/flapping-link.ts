@@ -3,7 +3,7 @@
 //
 //   npx tsx examples/simulator/flapping-link.ts
 import { parseArgs } from 'node:util'
-import { Cluster, firstDifference } from 'rollcall/sim'
+import { Cluster } from 'rollcall/sim'
 
 const { values } = parseArgs({ options: { seed: { type: 'string', default: '7' } } })
 const seed = Number(values.seed)
@@ -30,4 +30,5 @@ process.stdout.write(transcript)
 const count = (event: string): number => transcript.split(` ${event} `).length - 1
 const [suspected, recovered, dead] = ['member-suspect', 'member-recover', 'member-dead'].map(count)
 console.log(`${suspected} times suspected, ${recovered} times recovered, ${dead} times declared dead`)
-console.log(firstDifference(transcript, await simulate()) ?? `a second run with seed ${seed} gave the same transcript`)
+const isSame = transcript === (await simulate())
+console.log(`a second run with seed ${seed} gave ${isSame ? 'the same' : 'another'} transcript`)

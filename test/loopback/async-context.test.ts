@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { it } from 'node:test'
-import { Membership } from '../../src/index.ts'
+import { type Logger, Membership } from '../../src/index.ts'
 import { Inbox, LIMIT } from './support.ts'
 
 const tenant = new AsyncLocalStorage<string>()
@@ -14,7 +14,13 @@ it('callbacks run outside of every request, and the caller keeps its own context
     seen.set(what, (seen.get(what) ?? new Set()).add(tenant.getStore()))
     tenant.enterWith(`left behind by ${what}`)
   }
-  const logger = { debug: see('logger'), info: see('logger'), warn: see('logger'), error: see('logger') }
+  const logger: Logger = {
+    debug: see('logger'),
+    info: see('logger'),
+    warn: see('logger'),
+    error: see('logger'),
+    child: () => see('logger')() ?? logger,
+  }
   const [one, other] = tenant.run('constructor', () =>
     ['one', 'other'].map((name) => new Membership({ name, bind: '127.0.0.1:0', logger })),
   ) as [Membership, Membership]
@@ -24,7 +30,7 @@ it('callbacks run outside of every request, and the caller keeps its own context
     for (const member of [one, other]) {
       member.onMessage('read', see('handler'))
       member.onEvent('changed', see('onEvent'))
-      member.watch({}, ({ peers }) => peers.length > 0 && see('watch')())
+      member.watch({}, see('watch'))
       for (const type of ['member-join', 'query', 'owners-changed', 'closed'] as const) member.on(type, see(type))
     }
     one.whileOwner('job', async (signal) => {

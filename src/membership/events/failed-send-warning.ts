@@ -1,5 +1,4 @@
 // The warning about a message or user event that was not sent.
-
 import { messageOf, RemoteError, TimeoutError, TransportError, type WarningCode } from '../../base/errors.ts'
 import type { Driver } from '../../driver/driver.ts'
 

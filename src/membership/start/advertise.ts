@@ -1,7 +1,6 @@
 // Chooses the address that this member advertises to the others (serf-behaviour §3, steps 4 and 5). If neither the
 // option `advertise` nor `bind` sets this address, the host chooses one. If its choice is wrong, a connection with
 // another member can correct it (swim/self/own-address.ts).
-
 import { TransportError, type WarningCode } from '../../base/errors.ts'
 import type { Host } from '../../driver/host.ts'
 import { type Cidr, formatIp, isWildcard, kindOf, NOT_PUBLIC, shortestIp } from '../../wire/address.ts'

@@ -101,10 +101,7 @@ describe('keys of a running cluster', () => {
         await cluster.finish(
           assert.rejects(keyring.use(NEW, { force }), (error) => {
             assert.ok(error instanceof KeyringError)
-            assert.match(
-              error.message,
-              force ? /^3\/3 nodes reported failure: / : /^nothing was changed: 3\/3 members don't have the secret key/,
-            )
+            assert.match(error.message, force ? /^3\/3 members refused: / : /^3\/3 members don't have the secret key/)
             return true
           }),
         )
@@ -120,10 +117,7 @@ describe('keys of a running cluster', () => {
       await cluster.settle()
       const { keyring } = cluster.member('m-1')
       await cluster.finish(
-        assert.rejects(
-          keyring.remove(OLD),
-          /^KeyringError: nothing was changed: 3\/3 members still encrypt with the secret key/,
-        ),
+        assert.rejects(keyring.remove(OLD), /^KeyringError: 3\/3 members still encrypt with the secret key/),
       )
       assert.deepEqual([...(await cluster.finish(keyring.list())).keys], [[formatKey(OLD), 3]])
     })
@@ -138,7 +132,7 @@ describe('keys of a running cluster', () => {
       const { keyring } = cluster.member('m-1')
       cluster.host('m-3').machine.disk.fault = 'full'
       await cluster.finish(
-        assert.rejects(keyring.install(NEW), /^KeyringError: 1\/3 nodes reported failure: m-3: Failed to write/),
+        assert.rejects(keyring.install(NEW), /^KeyringError: 1\/3 members refused: m-3: Failed to write/),
       )
       await cluster.finish(assert.rejects(keyring.use(NEW), /1\/3 members don't have the secret key: m-3/))
       assert.deepEqual(fileOf(cluster, 'm-3'), [formatKey(OLD)])
@@ -176,7 +170,7 @@ describe('keys of a running cluster', () => {
     await forEachSeed({ file: import.meta.url, test: 'members without encryption' }, 1, {}, async (cluster) => {
       await cluster.start(2)
       await cluster.settle()
-      const rejected = /^KeyringError: 2\/2 nodes reported failure: .*No keyring to modify \(encryption not enabled\)/
+      const rejected = /^KeyringError: 2\/2 members refused: .*No keyring to modify \(encryption not enabled\)/
       await cluster.finish(assert.rejects(cluster.member('m-1').keyring.install(NEW), rejected))
     })
   })
@@ -184,7 +178,7 @@ describe('keys of a running cluster', () => {
 
 describe('a rotation while a member is unreachable', () => {
   const options: SimMemberOptions = { secretKey: OLD }
-  const NAMED = { code: 'ERR_KEYRING', message: /no response from m-3\. .*10 minutes.*forceLeave/ }
+  const NAMED = { code: 'ERR_KEYRING', message: /but not m-3\. .*forceLeave.*10 minutes/ }
   const steps = ({ keyring }: Membership) => [
     () => keyring.install(NEW),
     () => keyring.use(NEW),
@@ -227,6 +221,20 @@ describe('a rotation while a member is unreachable', () => {
     )
   }
 
+  it("is also stopped by a death that only the caller's peers have seen", async () => {
+    await using cluster = new Cluster({ seed: 1, options })
+    await cluster.start(3)
+    await cluster.settle()
+    cluster.crash('m-3', { how: 'unplugged' })
+    await cluster.run(60_000)
+    await cluster.start(['script'])
+    const { keyring } = cluster.member('script')
+    await cluster.finish(keyring.install(NEW))
+    await cluster.finish(assert.rejects(keyring.use(NEW), /m-\d lists as recently dead: m-3\. Nothing was changed/))
+    await cluster.finish(cluster.member('script').forceLeave('m-3'))
+    await cluster.finish(keyring.use(NEW))
+  })
+
   it("doesn't remove a key that a member still encrypts with", async () => {
     await using cluster = new Cluster({
       seed: 1,
@@ -235,7 +243,7 @@ describe('a rotation while a member is unreachable', () => {
     await cluster.start(2)
     await cluster.settle()
     const { keyring } = cluster.member('m-1')
-    await cluster.finish(assert.rejects(keyring.remove(OLD), /nothing was changed: .* still encrypt .*: m-2/))
+    await cluster.finish(assert.rejects(keyring.remove(OLD), /still encrypt .*: m-2\. .*Nothing was changed/))
     assert.equal((await cluster.finish(keyring.list())).keys.get(formatKey(OLD)), 2)
   })
 })
@@ -271,7 +279,7 @@ describe('a keyring file and `secretKey`', () => {
       const [warning = ''] = await restartWith(first, second)
       assert.match(
         warning,
-        /^option-ignored: secretKey is ignored, because the keyring file \/etc\/rollcall\/keys.json /,
+        /^keyring-differs: secretKey is ignored, because the keyring file \/etc\/rollcall\/keys.json /,
       )
     })
   }

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { TimeoutError } from '../../../src/base/errors.ts'
 import { Simulation, SimulationError } from '../../../src/sim/simulation.ts'
-import { firstDifference } from '../../../src/sim/transcript.ts'
+import { firstDifference } from '../../sim/support/first-difference.ts'
 import { listen } from './listener.ts'
 
 describe('sim/simulation', () => {
@@ -265,7 +265,7 @@ describe('sim/transcript', () => {
   })
 })
 
-describe('sim/transcript firstDifference', () => {
+describe('firstDifference', () => {
   it('shows the first line that differs, and the lines before it', () => {
     assert.equal(firstDifference('a\nb\n', 'a\nb\n'), undefined)
     assert.equal(firstDifference('a\nb\nc\nd\n', 'a\nb\nx\n', 1), 'line 3:\n  b\n- c\n+ x')

@@ -97,14 +97,14 @@ describe('membership.keyring', () => {
     assert.deepEqual([...primaryKeys], [[formatKey(K1), 2]])
   })
 
-  it('rejects if members refuse, in the words of Serf, with the reason of each', async () => {
+  it('rejects if members refuse, with the reason of each', async () => {
     const refusal = {
       from: 'm-2',
       payload: response({ result: false, message: 'requested key is not in the keyring' }),
     }
     const { keys } = setUp({ remove: [{ from: 'us', payload: response() }, refusal] })
     const { message, result } = await errorOf(keys.remove(K1))
-    assert.equal(message, '1/3 nodes reported failure: m-2: requested key is not in the keyring')
+    assert.equal(message, '1/3 members refused: m-2: requested key is not in the keyring')
     assert.deepEqual([...result.errors], [['m-2', 'requested key is not in the keyring']])
     assert.deepEqual([...result.messages], [...result.errors])
     assert.deepEqual([result.members, result.responded, result.missing], [3, 2, ['m-3']])
@@ -113,7 +113,7 @@ describe('membership.keyring', () => {
   it('rejects if members do not respond', async () => {
     const { keys } = setUp({ install: [{ from: 'us', payload: response() }] })
     const { message, result } = await errorOf(keys.install(K1))
-    assert.match(message, /^1\/3 nodes reported success; no response from m-2, m-3\. /)
+    assert.match(message, /^1\/3 members responded, but not m-2, m-3\. The others have made the change/)
     assert.deepEqual([result.members, result.responded], [3, 1])
   })
 
@@ -142,7 +142,7 @@ describe('membership.keyring', () => {
       ],
     })
     const { message, result } = await errorOf(keys.list())
-    assert.match(message, /^2\/3 nodes reported failure: m-2: unexpected response: join, m-3: malformed response: /)
+    assert.match(message, /^2\/3 members refused: m-2: unexpected response: join, m-3: malformed response: /)
     assert.deepEqual([...result.primaryKeys.values()], [1])
   })
 
@@ -175,7 +175,7 @@ describe('keys.use', () => {
     ] as const) {
       const { keys, requests } = setUp({ list })
       const { message } = await errorOf(keys.use(K2))
-      assert.match(message, /^nothing was changed: .* m-2\b/)
+      assert.match(message, /^\d\/3 members .* m-2\b/)
       assert.deepEqual(requests, new Array(rounds).fill('list  0'))
     }
   })
