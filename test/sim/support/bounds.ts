@@ -1,74 +1,50 @@
-// Upper bounds for the time until all members know of a crash. They are computed from the formulas of the papers, not
-// from measurements or from `src`.
+// How soon all members know of a failed machine or a hung process, with the `lan` profile and no packet loss. The times
+// are computed from the design and the formulas of the papers, not from measurements or from `src`.
 //
-// The time has three parts. The numbers in brackets are for the `lan` profile and N = 50:
-//   - Probes. A member suspects the crashed member one probe interval P after it has pinged it (SWIM §3.1; P = 1 s). It
-//     pings it once in N - 1 intervals on average, and in 2N - 1 at worst (round robin, SWIM §4.3). All N - 1 members
-//     probe independently. So after t intervals, each has pinged it with a probability of at least
-//     p = 1 - (1 - 1/(N-1))^t, and the number of members that have is binomial. The bound is the t that is exceeded in
-//     one of a million runs.
-//   - Suspicion. It lasts min = 4 * log10(N) * P (6.8 s) if two more members confirm it, else up to 6 * min (Lifeguard
-//     §IV-B). So it ends `min` after the first suspicion, or with the second confirmation, whichever is later.
+//   - The first probe. A member's predecessor pings it every two probe intervals P. All others together ping it at
+//     random, at a rate of 1 / 2P. So after t intervals, it's still unprobed with a probability of (1 - t/2) e^(-t/2).
+//   - A failed machine is dead 4 P after that probe began, plus the last round of P/4. Peers are told directly.
+//   - A hung process is suspected after P. The suspicion lasts 4 log10(N) P if two more members confirm it (Lifeguard
+//     §IV-B). If they haven't by then, all members probe the suspect within 2 P, which takes another P.
 //   - Gossip. With 3 targets every 200 ms, a message reaches N members in log4(N) + ln(N)/3 rounds (Pittel). With
-//     ln(10^6)/3 more rounds, this fails in one of a million runs (9 rounds). The suspect message and the dead message
-//     need this each.
+//     ln(10^6)/3 more rounds, this fails in one of a million runs. The suspect message, the confirmations and the dead
+//     message need this each.
 const PROBE_INTERVAL_MS = 1_000
 const GOSSIP_INTERVAL_MS = 200
 const GOSSIP_FANOUT = 3
 const SUSPICION_MULT = 4
 const SUSPICION_MAX_MULT = 6
-const CONFIRMATIONS = SUSPICION_MULT - 2
+const UNREACHABLE_MULT = 4
 const RISK = 1e-6
+/** Solves (1 - t/2) e^(-t/2) = 1/2. */
+const MEDIAN_PROBE_INTERVALS = 0.63
 
-/** Returns the shortest suspicion in milliseconds, which is the one with all confirmations. */
-export function suspicionMinMs(members: number): number {
-  return (SUSPICION_MULT * Math.floor(1_000 * Math.max(1, Math.log10(members))) * PROBE_INTERVAL_MS) / 1_000
+export type Failure = 'failed machine' | 'hung process'
+
+/** Returns the milliseconds after which all members know. One of a million runs takes longer. */
+export function allKnowWithinMs(members: number, failure: Failure = 'hung process'): number {
+  const slackMs = failure === 'hung process' ? 3 * PROBE_INTERVAL_MS + 3 * gossipMs(members) : GOSSIP_INTERVAL_MS
+  return 2 * PROBE_INTERVAL_MS + afterProbeMs(failure, members) + slackMs
 }
 
-/** Returns the milliseconds after which all members know of a crash. Without packet loss, one of a million runs takes
- *  longer. */
-export function allKnowWithinMs(members: number): number {
-  const firstMs = (periodsUntil(1, members) + 1) * PROBE_INTERVAL_MS
-  const lastMs = (periodsUntil(1 + CONFIRMATIONS, members) + 1) * PROBE_INTERVAL_MS
-  return Math.max(firstMs + suspicionMinMs(members), lastMs) + 2 * gossipMs(members)
-}
-
-/** Returns the bound for the worst case: each member probes the crashed member last, and no member confirms the
- *  suspicion. */
+/** Returns the bound for a bad case: the first probe takes 2N intervals, and no member confirms the suspicion. */
 export function neverLaterThanMs(members: number): number {
-  const worstProbeMs = (2 * members - 1 + 1) * PROBE_INTERVAL_MS
-  return worstProbeMs + SUSPICION_MAX_MULT * suspicionMinMs(members) + 2 * gossipMs(members)
+  const suspicionMs = afterProbeMs('hung process', members) - PROBE_INTERVAL_MS
+  return 2 * members * PROBE_INTERVAL_MS + SUSPICION_MAX_MULT * suspicionMs + 2 * gossipMs(members)
 }
 
-/** Returns the median of the time until a first member declares the crashed member dead. The pings of the N - 1 members
- *  are a Poisson process of rate 1/P, so the first is sent within P * ln 2 in half of all runs. The probe takes P, and
- *  then the suspicion its minimum. */
-export function medianFirstDeadMs(members: number): number {
-  return PROBE_INTERVAL_MS * (Math.LN2 + 1) + suspicionMinMs(members)
+/** Returns the median of the time until a first member declares the death. */
+export function medianFirstDeadMs(failure: Failure, members: number): number {
+  return MEDIAN_PROBE_INTERVALS * PROBE_INTERVAL_MS + afterProbeMs(failure, members)
+}
+
+function afterProbeMs(failure: Failure, members: number): number {
+  const suspicion = SUSPICION_MULT * Math.max(1, Math.log10(members))
+  return PROBE_INTERVAL_MS * (failure === 'hung process' ? 1 + suspicion : UNREACHABLE_MULT + 1 / 4)
 }
 
 function gossipMs(members: number): number {
   const rounds =
     Math.log(members) / Math.log(GOSSIP_FANOUT + 1) + (Math.log(members) + Math.log(1 / RISK)) / GOSSIP_FANOUT
   return Math.ceil(rounds) * GOSSIP_INTERVAL_MS
-}
-
-/** Returns the probe intervals after which `count` members have pinged a given member. One of a million runs takes
- *  longer. */
-function periodsUntil(count: number, members: number): number {
-  const probers = members - 1
-  for (let periods = 1; ; periods++) {
-    if (probabilityOfFewer(count, probers, 1 - (1 - 1 / probers) ** periods) <= RISK) return periods
-  }
-}
-
-/** P(X < wanted) where X is binomial. */
-function probabilityOfFewer(wanted: number, trials: number, probability: number): number {
-  let term = (1 - probability) ** trials
-  let sum = 0
-  for (let hits = 0; hits < wanted; hits++) {
-    sum += term
-    term *= ((trials - hits) / (hits + 1)) * (probability / (1 - probability))
-  }
-  return sum
 }
