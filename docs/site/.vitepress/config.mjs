@@ -2,8 +2,10 @@ import { readFileSync } from 'node:fs'
 import { defineConfig } from 'vitepress'
 import api from '../build/pages/api/typedoc-sidebar.json' with { type: 'json' }
 
+const base = `${process.env.BASE_PATH ?? ''}/`
+
 /** These would crowd the guide out of the search results. */
-const UNSEARCHED = /^(source\/|CONTRIBUTING|CHANGELOG|docs\/(internals\/|index))/
+const UNSEARCHED = /^(index|source\/|CONTRIBUTING|CHANGELOG|docs\/(internals\/|index))/
 
 /** The sections and links of docs/README.md. */
 const contents = readFileSync('build/pages/docs/index.md', 'utf8')
@@ -15,19 +17,39 @@ const contents = readFileSync('build/pages/docs/index.md', 'utf8')
     items: Array.from(section.matchAll(/\[(.+)\]\((.+?)(?:index)?\.md\)/g), ([, text, link]) => ({ text, link })),
   }))
 
+/** The parts of TypeDoc's pages that only repeat a signature, or name something internal. */
+const REDUNDANT = [
+  /(?<=^# [\w :]+)\\<.*/, // the type parameters in the title
+  /^#{4,} (Call|Get) Signature\n/gm,
+  /^## Example\n|^## Extends\n\n- `GuardedEmitter`\n/gm,
+  /^#{4,} Returns\n\n.+\n(?=\n#|\n\*\*\*|\n?$(?![\s\S]))/gm, // a type with no description
+  /^#{4,} (Type )?Parameters\n\n(?!.*Description)(\|.*\n)+/gm,
+  /^#+ (Overrides|Inherited from|Sort Strategy)\n\n.+\n/gm,
+]
+
+/** Shortens an API page, and links the pages that doc comments cite by their path in the package. */
+function tidied(page) {
+  const short = REDUNDANT.reduceRight((text, pattern) => text.replace(pattern, ''), page)
+  return short.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
+}
+
 // biome-ignore lint/style/noDefaultExport: VitePress requires it
 export default defineConfig({
   title: 'rollcall',
   description: 'Cluster membership and failure detection for Node.js',
-  base: `${process.env.BASE_PATH ?? ''}/`,
+  base,
+  head: [['link', { rel: 'icon', href: `${base}logo.svg` }]],
   srcDir: 'build/pages',
   outDir: 'build/site',
   cacheDir: 'build/cache',
+  transformPageData(page) {
+    if (page.relativePath.startsWith('api/')) page.frontmatter.pageClass = 'api'
+  },
   markdown: {
-    // Doc comments cite pages by their path in the package.
+    theme: { light: 'github-light-default', dark: 'github-dark-default' }, // comments have enough contrast
     config: (md) =>
-      md.core.ruler.before('normalize', 'cited-pages', (state) => {
-        if (state.env.relativePath?.startsWith('api/')) state.src = state.src.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
+      md.core.ruler.before('normalize', 'api-pages', (state) => {
+        if (state.env.relativePath?.startsWith('api/')) state.src = tidied(state.src)
       }),
     // GitHub's anchors, so that one link works in both places.
     anchor: {
@@ -39,6 +61,7 @@ export default defineConfig({
     },
   },
   themeConfig: {
+    logo: { src: '/logo.svg', alt: '' },
     outline: [2, 3],
     search: {
       provider: 'local',
