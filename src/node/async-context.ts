@@ -1,6 +1,7 @@
-// Keeps the async context of one call, such as a request's `AsyncLocalStorage` store, out of all other calls. A member's
-// timer, sockets and queues serve the whole process, but Node.js gives them the context of whichever call created them.
-// An `AsyncResource` only carries a context. Unlike an `AsyncLocalStorage`, it doesn't slow down promises.
+// Keeps the async context of one call, such as a request's `AsyncLocalStorage` store, out of all other calls. A
+// member's timer, sockets and queues serve the whole process, but Node.js gives them the context of whichever call
+// created them. An `AsyncResource` only carries a context. Unlike an `AsyncLocalStorage`, it doesn't slow down
+// promises.
 import { AsyncResource } from 'node:async_hooks'
 
 const atImport = new AsyncResource('rollcall')

@@ -1,8 +1,8 @@
 // A seed holds its response to a join until the new member has acked (newcomers.ts). So when `join` resolves, the seed
 // already lists the caller.
 //
-// Joins that overlap get their responses together. Each of these members then finds the others in the list, and need not
-// ping them. They're listed only then too, because a member can't take over its keys without the response.
+// Joins that overlap get their responses together. Each of these members then finds the others in the list, and need
+// not ping them. They're listed only then too, because a member can't take over its keys without the response.
 import { sameEndpoint } from '../../wire/address.ts'
 import { localState } from '../members/encoded-members.ts'
 import type { AdmissionState, HeldJoin, Newcomer } from './state.ts'
