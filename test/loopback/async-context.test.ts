@@ -24,7 +24,7 @@ it('callbacks run outside of every request, and the caller keeps its own context
   const [one, other] = tenant.run('constructor', () =>
     ['one', 'other'].map((name) => new Membership({ name, bind: '127.0.0.1:0', logger })),
   ) as [Membership, Membership]
-  test.after(() => Promise.all([one.close(), other.close()]))
+  test.after(() => Promise.all([one.close(), other.close()]), LIMIT)
   const started = new Inbox<true>()
   tenant.run('setup', () => {
     for (const member of [one, other]) {

@@ -6,7 +6,7 @@ import { afterEach, describe, it } from 'node:test'
 import { TransportError } from '../../../../src/base/errors.ts'
 import { at, bind, closeAll, handlers, LIMIT, openResources, turns, WITH_IPV6 } from '../../support.ts'
 
-afterEach(closeAll)
+afterEach(closeAll, LIMIT)
 
 function isBindError(protocol: string, key: string, code: string) {
   return (error: unknown): boolean => {

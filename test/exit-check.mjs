@@ -1,0 +1,24 @@
+// run.ts loads this into the process of each test file. Node.js waits for that process to exit, so a socket that a
+// failed test leaves open would block the whole run. `--test-force-exit` prevents that too, but lets a leak pass.
+import { after, beforeEach } from 'node:test'
+import { isMainThread } from 'node:worker_threads'
+
+/** How long a process gets to clean up and exit after its last test. */
+const EXIT_MS = 30_000
+
+// The runner loads this file too, and so do the workers and forks of a test.
+const isTestFile = process.env.NODE_TEST_CONTEXT && process.argv[1]?.endsWith('.test.ts')
+if (isTestFile && isMainThread && !process.send) {
+  let timer
+  after(() => {
+    timer = setTimeout(fail, EXIT_MS).unref()
+  })
+  // A top-level `await` between two tests makes Node.js call `after` too early. Such a file goes unchecked.
+  beforeEach(() => clearTimeout(timer))
+}
+
+function fail() {
+  const open = process.getActiveResourcesInfo().join(', ')
+  console.error(`${process.argv[1]} is still running ${EXIT_MS / 1000} s after its last test. Still open: ${open}`)
+  process.exit(1)
+}

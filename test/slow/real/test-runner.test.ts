@@ -1,0 +1,43 @@
+// test/run.ts with test files that leave a socket open. Each run waits for the time limit in test/exit-check.mjs.
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it, type TestContext } from 'node:test'
+import { ROOT, run, temporaryFolder } from '../../package/built.ts'
+
+const LEAK = "createServer().listen(0, '127.0.0.1')"
+
+/** Runs a test file that consists of `tests`. */
+async function runFile(t: TestContext, tests: string) {
+  const { path, remove } = temporaryFolder('runner')
+  t.after(remove)
+  const imports = "import { createServer } from 'node:net'\nimport { it } from 'node:test'\n"
+  writeFileSync(join(path, 'package.json'), JSON.stringify({ type: 'module' }))
+  writeFileSync(join(path, 'one.test.ts'), imports + tests)
+  return run(process.execPath, ['--import', 'tsx', 'test/run.ts', path], ROOT)
+}
+
+describe('test/run.ts', { concurrency: true }, () => {
+  it('exits and reports the failure if a failed test leaves a socket open', async (t) => {
+    const { code, output } = await runFile(t, `it('fails', () => { ${LEAK}; throw new Error('the reason') })`)
+    assert.match(output, /Error: the reason/)
+    assert.equal(code, 1)
+  })
+
+  it('fails a file whose tests pass but leave a socket open', async (t) => {
+    const { code, output } = await runFile(t, `it('leaks', () => { ${LEAK} })`)
+    assert.match(output, /one\.test\.ts is still running .* Still open: .*TCPServerWrap/)
+    assert.equal(code, 1)
+  })
+
+  it("doesn't count the time that later tests take, even after a top-level await", async (t) => {
+    const tests = `
+      import { setTimeout } from 'node:timers/promises'
+      it('is fast', () => {})
+      await setTimeout(500)
+      it('is slow', () => setTimeout(32_000))`
+    const { code, output } = await runFile(t, tests)
+    assert.match(output, /✔ is slow/)
+    assert.equal(code, 0, output)
+  })
+})
