@@ -58,3 +58,18 @@ it('`stats` counts events and messages, and says whether the member owns keys', 
   await cluster.finish(left)
   await cluster.close()
 })
+
+it("says whether a peer's readiness or its tags have changed", async () => {
+  const lines: string[] = []
+  const write = (line: string): void => void lines.push(line)
+  const logger = { debug: write, info: write, warn: write, error: write }
+  await using cluster = new Cluster({ seed: 1, options: (name) => (name === 'm-1' ? { logger } : {}) })
+  await cluster.start(2)
+  const peer = cluster.member('m-2')
+  for (const change of [() => peer.setReady(false), () => peer.setReady(true), () => peer.setTags({ zone: 'a' })]) {
+    void change()
+    await cluster.run(2000)
+  }
+  const updates = lines.flatMap((line) => /member-update m-2 at \S+: (.*)/.exec(line)?.[1] ?? [])
+  assert.deepEqual(updates, ['no longer ready', 'ready', 'new tags'])
+})
