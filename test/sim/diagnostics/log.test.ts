@@ -73,3 +73,14 @@ it("says whether a peer's readiness or its tags have changed", async () => {
   const updates = lines.flatMap((line) => /member-update m-2 at \S+: (.*)/.exec(line)?.[1] ?? [])
   assert.deepEqual(updates, ['no longer ready', 'ready', 'new tags'])
 })
+
+it('`metrics` counts the time that the event loop was blocked in seconds', async () => {
+  await using cluster = new Cluster({ seed: 1 })
+  await cluster.start(2)
+  cluster.pause('m-1')
+  await cluster.run(3000)
+  cluster.resume('m-1')
+  await cluster.run(100)
+  const seconds = Number(/^rollcall_blocked_seconds_total (.*)$/m.exec(cluster.member('m-1').metrics())?.[1])
+  assert.ok(seconds > 1 && seconds <= 3, `${seconds}`)
+})
