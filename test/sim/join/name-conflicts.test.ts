@@ -273,6 +273,19 @@ describe('two processes with one name, without other members', () => {
       await cluster.finish(second.close())
     })
   })
+
+  const unanswered = "the second one gets the name when the vote ends, if the first one's machine fails just before it"
+  it(unanswered, async () => {
+    await forEachSeed({ ...UNCHECKED, test: unanswered }, 5, {}, async (cluster) => {
+      const first = startAt(cluster, OLD)
+      await cluster.run(30_000)
+      const second = startAt(cluster, NEW)
+      await cluster.finish(new Promise((resolve) => second.once('conflict', resolve)))
+      cluster.simulation.network.links.addRule(() => 'drop')
+      await cluster.until(() => second.owners('key').length > 0, { withinMs: 15_000 })
+      for (const member of [first, second]) await cluster.finish(member.close())
+    })
+  })
 })
 
 describe('the vote on a name conflict', () => {
