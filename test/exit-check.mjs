@@ -14,6 +14,7 @@ if (isTestFile && isMainThread && !process.send) {
     timer = setTimeout(fail, EXIT_MS).unref()
   })
   // A top-level `await` between two tests makes Node.js call `after` too early. Such a file goes unchecked.
+  // Run at most ten tests at once, or Node.js 20 warns about the listeners that it adds for this hook.
   beforeEach(() => clearTimeout(timer))
 }
 
