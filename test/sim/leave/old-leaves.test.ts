@@ -64,6 +64,20 @@ describe('the leave of an earlier process', () => {
     })
   }
 
+  scenario("doesn't lower the incarnation of the process that's leaving now", 3, 3, async (cluster) => {
+    const packets = await leaveAndReturn(cluster)
+    const member = cluster.member('m-3')
+    const { incarnation } = member.local
+    const attacker = await Attacker.start(cluster)
+    const address = addressOf(cluster, 'm-3')
+    void member.leave()
+    while (member.status !== 'closed') {
+      for (const one of packets) attacker.sendBytes(one, address)
+      await cluster.run(50)
+    }
+    assert.ok(member.local.incarnation >= incarnation)
+  })
+
   scenario('causes no event at all if a peer remembers that process', 3, 3, async (cluster) => {
     await replay(cluster, await leaveAndReturn(cluster))
     await cluster.run(10_000)
