@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../attacks/attacker.ts'
+import { Attacker, addressOf } from '../support/attacker.ts'
 import { forEachSeed } from '../support/seeds.ts'
 
 const options = { secretKey: new Uint8Array(32).fill(1) }

@@ -1,8 +1,8 @@
 // An attacker sends a forged leave message of a healthy member, and then uses its name.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from './attacker.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
 
 test('D-12: a running member keeps its name after a forged leave message', async () => {
   const cluster = new Cluster({ seed: 1 })

@@ -1,10 +1,10 @@
 // Forged Lamport times. An attacker without a key can send any time, by gossip or in a push/pull.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../src/sim/cluster.ts'
-import { encodeSerfMessage, type SerfMessage } from '../../wire.ts'
-import { forEachSeed } from '../support/seeds.ts'
-import { Attacker, ackPings, addressOf } from './attacker.ts'
+import type { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
+import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { encodeSerfMessage, type SerfMessage } from '../../../wire.ts'
 
 const ALL = ['m-1', 'm-2', 'm-3', 'm-4', 'm-5']
 

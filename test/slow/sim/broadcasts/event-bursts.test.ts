@@ -1,7 +1,7 @@
 // Bursts of user events: the sender limits its rate, so that each member emits all of them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Cluster, type ClusterOptions } from '../../../src/sim/cluster.ts'
+import { Cluster, type ClusterOptions } from '../../../../src/sim/cluster.ts'
 
 /** Starts members with the profile `local`, which is the fastest. Returns how many user events each of them emits. */
 async function start(members: number, options: Partial<ClusterOptions> = {}) {

@@ -1,9 +1,9 @@
 // An attacker sends messages in the name of a healthy member.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { seeds } from '../support/seeds.ts'
-import { Attacker, addressOf } from './attacker.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { seeds } from '../../../sim/support/seeds.ts'
 
 test('a forged leave message with prune removes a healthy member only until the next push/pull', async () => {
   const cluster = new Cluster({ seed: 1 })

@@ -1,9 +1,9 @@
 // An attacker that is listed as a member pings another member 400 times a second. Each ack could carry broadcasts.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../src/sim/cluster.ts'
-import { forEachSeed } from '../support/seeds.ts'
-import { Attacker, ackPings, addressOf } from './attacker.ts'
+import type { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
+import { forEachSeed } from '../../../sim/support/seeds.ts'
 
 /** Gossip reaches each member, although some of it goes to the attacker. No push/pull repeats it. */
 const options = { internal: { retransmitMult: 20, pushPullIntervalMs: 0 } }

@@ -2,8 +2,8 @@
 // came with it is applied.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from './attacker.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
 
 describe('an invented member with unknown protocol versions', () => {
   it('D-7: does not keep a new member from joining', async () => {

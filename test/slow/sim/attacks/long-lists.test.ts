@@ -3,12 +3,12 @@
 // It does not see a search with `indexOf`, which takes 50 µs in the longest list.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Membership } from '../../../src/membership/membership.ts'
-import { SerfMembers, type SerfRecord } from '../../../src/serf/members.ts'
-import { type MemberRecord, MemberTable } from '../../../src/swim/members/member.ts'
-import { FakeHost } from '../../unit/driver/support.ts'
-import { encodePacket } from '../../wire.ts'
-import { ATTACKER, aliveOf, hostilePackets, TARGET } from './packets.ts'
+import { Membership } from '../../../../src/membership/membership.ts'
+import { SerfMembers, type SerfRecord } from '../../../../src/serf/members.ts'
+import { type MemberRecord, MemberTable } from '../../../../src/swim/members/member.ts'
+import { ATTACKER, aliveOf, hostilePackets, TARGET } from '../../../sim/support/attack-packets.ts'
+import { FakeHost } from '../../../unit/driver/support.ts'
+import { encodePacket } from '../../../wire.ts'
 
 const SHORT_LIST = 100
 const LONG_LIST = 1000

@@ -1,9 +1,9 @@
 // An attacker invents members, in alive messages and in push/pulls. They do not ack.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../src/sim/cluster.ts'
-import { forEachSeed } from '../support/seeds.ts'
-import { Attacker, addressOf } from './attacker.ts'
+import type { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { forEachSeed } from '../../../sim/support/seeds.ts'
 
 /** One packet can contain this many alive messages. */
 const PER_PACKET = 22

@@ -2,10 +2,10 @@
 // that it has invented.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { SerfMember } from '../../../src/wire/types.ts'
-import { decodeSerfMessage, encodeSerfMessage } from '../../wire.ts'
-import { Attacker, addressOf } from './attacker.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { SerfMember } from '../../../../src/wire/types.ts'
+import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { decodeSerfMessage, encodeSerfMessage } from '../../../wire.ts'
 
 for (const honest of ['that are added to the honest ones', 'while the honest ones are prevented']) {
   test(`D-46: forged votes ${honest} do not make a member close`, async () => {

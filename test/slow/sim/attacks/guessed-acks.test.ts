@@ -2,9 +2,9 @@
 // member, and acks them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import type { PacketMessage } from '../../wire.ts'
-import { Attacker, ackPings, addressOf } from './attacker.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
+import type { PacketMessage } from '../../../wire.ts'
 
 const GUESSES = 40
 

@@ -15,7 +15,7 @@ import {
   type StreamMessage,
   WireState,
 } from '../../wire.ts'
-import { ATTACKER, PORT, VERSIONS } from './packets.ts'
+import { ATTACKER, PORT, VERSIONS } from './attack-packets.ts'
 
 export interface AttackerOptions {
   /** Called with each message of a packet that the attacker receives. */

@@ -1,12 +1,12 @@
 // An attacker without the secret key records all traffic, including both directions of each TCP connection.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Stream } from '../../../src/driver/host.ts'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { NONCE_BYTES } from '../../../src/wire/layers/encrypt.ts'
-import type { StreamRole } from '../../../src/wire/stream.ts'
-import { decodePacket, streamReader } from '../../wire.ts'
-import { Attacker, addressOf } from './attacker.ts'
+import type { Stream } from '../../../../src/driver/host.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { NONCE_BYTES } from '../../../../src/wire/layers/encrypt.ts'
+import type { StreamRole } from '../../../../src/wire/stream.ts'
+import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { decodePacket, streamReader } from '../../../wire.ts'
 
 const secretKey = new Uint8Array(32).fill(1)
 const keyring = [secretKey]

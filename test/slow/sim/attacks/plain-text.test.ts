@@ -1,12 +1,12 @@
 // An attacker without the secret key sends plain text to members that accept it.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { NO_BYTES } from '../../../src/base/bytes.ts'
-import { KEY_QUERIES } from '../../../src/serf/query/keyring-queries.ts'
-import { Cluster } from '../../../src/sim/cluster.ts'
-import { Address, decodeSerfMessage, encodePacket, encodeStream } from '../../wire.ts'
-import { Attacker, addressOf } from './attacker.ts'
-import { PORT } from './packets.ts'
+import { NO_BYTES } from '../../../../src/base/bytes.ts'
+import { KEY_QUERIES } from '../../../../src/serf/query/keyring-queries.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
+import { PORT } from '../../../sim/support/attack-packets.ts'
+import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { Address, decodeSerfMessage, encodePacket, encodeStream } from '../../../wire.ts'
 
 it('without a secret key, a member responds to a private address over UDP and TCP, but not to a public one', async () => {
   const cluster = new Cluster({ seed: 1 })
