@@ -104,6 +104,24 @@ describe('the leave of an earlier process', () => {
   })
 })
 
+describe('a leave without its intent', () => {
+  scenario('D-20: counts even if the member is too busy to ack in time', 3, 4, async (cluster) => {
+    const { network } = cluster.simulation
+    const send = network.send.bind(network)
+    // m-1 hears nothing until the leave message is out, and m-3 is blocked just then.
+    const deafAt = cluster.address('m-1')
+    network.send = (socket, packet, to) => (to.key === deafAt ? undefined : send(socket, packet, to))
+    void cluster.member('m-3').leave()
+    await cluster.until(() => cluster.member('m-2').member('m-3')?.state === 'left', { everyMs: 1 })
+    network.send = send
+    cluster.pause('m-3')
+    await cluster.run(900)
+    cluster.resume('m-3')
+    await cluster.run(1000)
+    assert.equal(cluster.member('m-1').member('m-3')?.state, 'left')
+  })
+})
+
 describe('members that shut down together', () => {
   for (const how of ['killed', 'unplugged'] as const) {
     scenario(`don't report each other as dead, if each is ${how} afterwards`, 10, 3, async (cluster) => {
