@@ -1,13 +1,13 @@
 // Key rotation in a running cluster (serf-behaviour §33), and how encryption is turned on in a running cluster (§12).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { utf8 } from '../../../src/base/bytes.ts'
-import { KeyringError } from '../../../src/membership/broadcasts/keyring.ts'
-import type { Membership } from '../../../src/membership/membership.ts'
-import { parseKeyringFile } from '../../../src/serf/files/keyring-file.ts'
-import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
-import { formatKey } from '../../../src/wire/layers/keyring.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { utf8 } from '../../../../src/base/bytes.ts'
+import { KeyringError } from '../../../../src/membership/broadcasts/keyring.ts'
+import type { Membership } from '../../../../src/membership/membership.ts'
+import { parseKeyringFile } from '../../../../src/serf/files/keyring-file.ts'
+import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
+import { formatKey } from '../../../../src/wire/layers/keyring.ts'
+import { forEachSeed } from '../../../sim/support/seeds.ts'
 
 const OLD = new Uint8Array(32).fill(1)
 const NEW = new Uint8Array(16).fill(2)
