@@ -32,7 +32,7 @@ const BURST_BYTES = 20_000
 const WARNING_INTERVAL_MS = 10_000
 /** An attack is repeated if the member was late, because the machine may have been busy. */
 const MAX_ATTEMPTS = 3
-const AT_REST_WITHIN_MS = 10_000
+const AT_REST_WITHIN_MS = 30_000
 /** Turns of the event loop until the first bytes of a stream have been read, and one more. */
 const TURNS_TO_READ = 4
 
@@ -198,7 +198,8 @@ export class AttackedMember {
       // A busy machine can still be working on the last messages when their streams are closed.
       const isAtRest = report.stats.streamsOpen <= 4 && memoryOf(report) - memoryBefore <= MAX_GROWTH_BYTES
       if (isAtRest || performance.now() > until) return { ...report, longestTurnMs }
-      await pause(50)
+      // Each report collects garbage, so frequent ones would leave the member no time to finish its merges.
+      await pause(500)
     }
   }
 }
