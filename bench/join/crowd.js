@@ -12,6 +12,7 @@ const members = Array.from(
     new Membership({ name: `member-${index}`, bind: `127.0.0.1:${10_000 + index}`, tags: { role: 'bench' } }),
 )
 for (const member of members) await member.start()
+await members[0].join([])
 globalThis.gc()
 const [began, cpuBefore] = [performance.now(), process.cpuUsage()]
 const report = (what) => {

@@ -42,7 +42,7 @@ async function runPair(cycle: number): Promise<void> {
   const options = { bind: '127.0.0.1:0', profile: 'local', internal } as const
   const first = new Membership({ ...options, name: 'first' })
   const second = new Membership({ ...options, name: 'second' })
-  await first.start()
+  await first.join([])
   await second.join([first.local.address], { required: true })
   if (cycle % 2 === 0) await second.leave()
   else await second.close()

@@ -10,7 +10,7 @@ exports.smoke = async (Membership, Cluster) => {
   two.on('query', ({ respond }) => respond('pong'))
   two.onMessage('size', (payload) => payload.length)
 
-  await one.start()
+  await one.join([])
   const { joined } = await two.join([one.local.address])
   two.sendEvent('hello')
   const responses = await one.query('ping', undefined, { filterNodes: ['two'], timeoutMs: 5000 }).collect()

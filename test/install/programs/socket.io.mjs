@@ -11,7 +11,7 @@ const [one, two] = ['one', 'two'].map((name) => {
   io.on('name', (respond) => respond(name))
   return { cluster, io }
 })
-await one.cluster.start()
+await one.cluster.join([])
 await two.cluster.join([one.cluster.local.address])
 assert.deepEqual(await two.io.serverSideEmitWithAck('name'), ['one'])
 process.exit() // The adapters have timers.
