@@ -3,7 +3,8 @@ import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
-import { parseIp } from '../../../src/wire/address.ts'
+import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
+import { Address, parseIp } from '../../../src/wire/address.ts'
 
 /** With these options, a member opens connections only to its seeds, and to the four peers that watch it. */
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
@@ -18,8 +19,8 @@ export interface Pod extends Membership {
 export class World extends Cluster {
   readonly #machines = new Map<string, Machine>()
 
-  constructor(seed = 1) {
-    super({ seed, transcript: 'off' })
+  constructor(seed = 1, transcript: TranscriptDetail = 'off') {
+    super({ seed, transcript })
   }
 
   /** Returns the machine with this IP address, which refuses connections from now on. Other addresses are silent. */
@@ -27,6 +28,12 @@ export class World extends Cluster {
     const machine = this.#machines.get(ip) ?? this.simulation.machine(ip, ip)
     this.#machines.set(ip, machine)
     return machine
+  }
+
+  /** Starts a proxy with nothing behind it, which accepts each connection and hangs up. */
+  async proxyAt(ip: string): Promise<void> {
+    const handlers = { packet() {}, stream: () => undefined, sendFailed() {}, failed() {} }
+    await this.simulation.host(this.machineAt(ip)).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
   }
 
   /** Creates a member at `ip`, on port 7946 unless the options have `bind`. */

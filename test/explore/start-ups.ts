@@ -1,0 +1,282 @@
+// Runs a start-up (start-up-plans.ts), and checks through the public API what `join` and `isReady` promise:
+//
+//   join              settles within 100 s. If the cluster was reachable, it resolves, and the member knows the cluster
+//   required          resolves only if the member is ready
+//   isReady           isn't true before the member knows the cluster, never goes back, and comes before `isOwner`
+//   peers             don't count on a member for over 3 s before it's ready
+//   in the end        each member is ready unless it has to keep searching, and they form one cluster
+//   warnings          there are none if nothing is wrong
+//
+// One thing can't be helped: if a cluster is silent for as long as a connection attempt takes, a second one starts.
+import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
+import type { TranscriptDetail } from '../../src/sim/transcript.ts'
+import { formatIp } from '../../src/wire/address.ts'
+import { type Pod, World } from '../sim/join/support.ts'
+import type { Newcomer, StartUp } from './start-up-plans.ts'
+
+const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)]
+const DEAD_SEED = '10.9.0.1'
+const JOBS = ['a', 'b', 'c', 'd', 'e', 'f']
+const PER_MACHINE = 3
+
+interface Starter extends Newcomer {
+  readonly name: string
+  readonly ip: string
+  pod?: Pod
+  /** When the application had made all its calls. */
+  doneAt?: number
+  hasRejected?: boolean
+  readyAt?: number
+  /** Since when a ready member has listed this one, although it's not ready. */
+  listedAt?: number | undefined
+  checkedAt?: number
+}
+
+/** Returns the promises that were broken, each with its first time. */
+export async function runStartUp(plan: StartUp, transcript: TranscriptDetail = 'off') {
+  const run = new StartUpRun(plan, transcript)
+  await run.play().catch((error) => run.fail(error.stack))
+  return { problems: [...run.problems].map(([text, ms]) => `${text} (at ${ms} ms)`), transcript: run.world.transcript }
+}
+
+class StartUpRun {
+  readonly world: World
+  readonly problems = new Map<string, number>()
+  readonly #plan: StartUp
+  readonly #oldIps: string[]
+  readonly #starters: Starter[]
+  readonly #inDns = new Set<string>()
+  /** The running members that neither leave nor crash. */
+  #staying: Pod[] = []
+  #beganAt = Number.POSITIVE_INFINITY
+
+  constructor(plan: StartUp, transcript: TranscriptDetail) {
+    this.world = new World(plan.seed, transcript)
+    this.#plan = plan
+    const { running, newcomers, restart, hasRange, outage } = plan
+    const ipAt = (net: number, at: number): string =>
+      `10.${net}.0.${1 + (hasRange ? Math.floor(at / PER_MACHINE) : at)}`
+    this.#oldIps = running.map((_, at) => ipAt(0, at))
+    this.#starters = newcomers.map((one, at) => {
+      // An outage separates machines, so without one, newcomers can share the machines of the running members.
+      const ip = outage === undefined ? ipAt(0, running.length + at) : ipAt(1, at)
+      if (at > 0 || restart === undefined) return { ...one, name: `new-${at + 1}`, ip }
+      return { ...one, name: `old-${running.length}`, ip: restart === 'new address' ? ip : ipAt(0, running.length - 1) }
+    })
+  }
+
+  /** The time since the start-up began. */
+  get #now(): number {
+    return this.world.now - this.#beganAt
+  }
+
+  fail(problem: string): void {
+    if (!this.problems.has(problem)) this.problems.set(problem, Math.round(this.#now))
+  }
+
+  async play(): Promise<void> {
+    const { world } = this
+    const old = await this.#startCluster()
+    this.#beganAt = world.now
+    this.#addFaults(old)
+    for (const one of this.#starters) world.at(world.now + one.atMs, () => this.#start(one))
+    while (this.#now < 250_000 && !this.#isOver()) {
+      const endsAt = world.now + 1000
+      world.at(endsAt, () => {})
+      const hasPassed = (): boolean => {
+        for (const one of this.#starters) this.#check(one)
+        return world.now >= endsAt
+      }
+      await world.until(hasPassed, { everyMs: 0 })
+    }
+    for (const problem of this.#unsettled()) this.fail(problem)
+    const pods = [...old.slice(0, this.#plan.restart && -1), ...this.#starters.map(({ pod }) => pod)]
+    await world.finish(Promise.all(pods.map((pod) => pod?.close())))
+  }
+
+  async #startCluster(): Promise<Pod[]> {
+    const old = this.#oldIps.map((ip, at) => this.#create(`old-${at + 1}`, ip, RIGHT_KEY))
+    await this.world.finish(Promise.all(old.map((pod) => pod.join(this.#seedsOf(pod, this.#oldIps)))))
+    await this.world.until(() => old.every(({ size, isReady }) => isReady && size === old.length))
+    if (old.length > 0) await this.world.run(4000)
+    return old
+  }
+
+  #addFaults(old: Pod[]): void {
+    const { world } = this
+    const { running, restart, deadSeed, busyMs, lossRatio, latencyMs } = this.#plan
+    if (deadSeed !== undefined) this.#publish(DEAD_SEED)
+    if (deadSeed === 'refuses') world.machineAt(DEAD_SEED)
+    if (deadSeed === 'hangs up') void world.proxyAt(DEAD_SEED)
+    for (const { ip } of this.#starters) world.machineAt(ip)
+    for (const [at, pod] of old.entries()) {
+      const { leavesAtMs } = running[at] ?? {}
+      if (restart && pod === old.at(-1)) pod.host.kill()
+      else if (leavesAtMs !== undefined) world.at(world.now + leavesAtMs, () => pod.leave())
+      else this.#staying.push(pod)
+    }
+    if (busyMs) for (const { host } of this.#staying) host.machine.loop.busy(busyMs)
+    const isNew = (ip: string): boolean => this.#starters.some((one) => one.ip === ip)
+    world.simulation.network.links.addRule(({ from, to, carries }, random) => {
+      const isCut = this.#isOut('cut') || (this.#isOut('no TCP') && carries === 'stream')
+      if (isCut && isNew(from) !== isNew(to)) return 'drop'
+      if (this.#isOut('no network') && (isNew(from) || isNew(to))) return 'drop'
+      if (lossRatio && random.fraction() < lossRatio) return 'drop'
+      return latencyMs ? { delayMs: latencyMs } : 'pass'
+    })
+  }
+
+  #isOut(outage: StartUp['outage']): boolean {
+    return this.#plan.outage === outage && this.#now < this.#plan.outageMs
+  }
+
+  #publish(ip: string): void {
+    this.world.dns('web', [...this.#inDns.add(ip)])
+  }
+
+  #create(name: string, ip: string, secretKey: Uint8Array): Pod {
+    const { hasRange, hasSnapshots } = this.#plan
+    this.#publish(ip)
+    const bind = `${ip}:${hasRange ? '7946-7950' : '7946'}`
+    const pod = this.world.add(ip, { name, bind, secretKey, ...(hasSnapshots && { snapshotPath: 'snapshot' }) })
+    pod.on('member-join', ({ member }) => this.#log(name, `lists ${member.name}`))
+    return pod.on('warning', ({ message }) => this.#log(name, message))
+  }
+
+  #seedsOf({ host }: Pod, addresses: readonly string[]): Seeds {
+    const { seeds } = this.#plan
+    if (seeds === 'name') return ['web']
+    return seeds === 'function' ? async () => (await host.resolve('web')).map(formatIp) : addresses
+  }
+
+  async #start(one: Starter): Promise<void> {
+    const { world } = this
+    const { lookupMs, outageMs } = this.#plan
+    const { name, ip, hasWrongKey, calls, waitMs } = one
+    const pod = this.#create(name, ip, hasWrongKey ? WRONG_KEY : RIGHT_KEY)
+    one.pod = pod
+    const resolve = pod.host.resolve.bind(pod.host)
+    pod.host.resolve = async (...query) => {
+      if (lookupMs) await world.sleep(lookupMs)
+      if (this.#isOut('no DNS') || this.#isOut('no network')) throw new Error('the name server is down')
+      return resolve(...query)
+    }
+    if (this.#isCalm()) pod.on('warning', ({ message }) => this.fail(`${name} warns without a fault: ${message}`))
+    const join = (options?: JoinOptions): Promise<boolean> => this.#join(one, pod, options)
+    const later = (step: () => unknown): Promise<unknown> => world.sleep(waitMs).then(step)
+    if (calls === 'join') await join()
+    else if (calls === 'join twice') await Promise.all([join(), later(() => join())])
+    else if (calls === 'start, then join') await pod.start().then(() => later(() => join()))
+    else if (calls === 'join, then leave') await Promise.all([join(), later(() => pod.leave())])
+    else if (calls === 'required') await join({ required: true })
+    else if (calls === 'required, then join') await join({ required: true }).then((isIn) => isIn || join())
+    else if (calls === 'required until it works') {
+      while (!(await join({ required: true })) && this.#now < outageMs + 20_000) await world.sleep(2000)
+    } else {
+      const limit = new AbortController()
+      void later(() => limit.abort(new Error('enough')))
+      if (!(await join({ signal: limit.signal })) && calls === 'abort, then join') await join()
+    }
+    one.doneAt = this.#now
+  }
+
+  /** Returns false if `join` rejects. */
+  async #join(one: Starter, pod: Pod, options: JoinOptions = {}): Promise<boolean> {
+    const { seeds, outageMs, deadSeed } = this.#plan
+    const { name } = one
+    const calledAt = this.#now
+    const ips =
+      seeds === 'all addresses' ? [...this.#oldIps, ...this.#starters.map(({ ip }) => ip)] : this.#oldIps.slice(0, 2)
+    this.#log(name, `joins ${Object.keys(options)}`)
+    const error = await pod.join(this.#seedsOf(pod, deadSeed ? [...ips, DEAD_SEED] : ips), options).then(
+      () => undefined,
+      (reason: Error) => reason,
+    )
+    this.#log(name, error ? `rejects: ${error.message}` : 'resolves')
+    one.hasRejected = error !== undefined
+    if (this.#now - calledAt > 100_000) this.fail(`the join of ${name} took too long`)
+    if (pod.status !== 'running' && error === undefined) return true
+    const mustFind = !one.hasWrongKey && this.#staying.length > 0 && calledAt >= outageMs && !this.#isExcused(one)
+    if (error === undefined) {
+      if (mustFind && !this.#knowsCluster(pod)) this.fail(`the join of ${name} resolved without the cluster`)
+      if (options.required && !pod.isReady) this.fail(`${name} isn't ready after a required join`)
+    } else if (error instanceof JoinError ? mustFind || !options.required : error !== options.signal?.reason) {
+      this.fail(`the join of ${name} rejected: ${error.message}`)
+    }
+    return error === undefined
+  }
+
+  /** Runs after each step of the simulation. */
+  #check(one: Starter): void {
+    const { pod, name } = one
+    const now = this.#now
+    if (pod?.status !== 'running') return
+    if (one.readyAt !== undefined) {
+      if (!pod.isReady) this.fail(`${name} is no longer ready`)
+    } else if (pod.isReady) {
+      one.readyAt = now
+      this.#log(name, `is ready, with ${pod.size} members`)
+      if (!this.#knowsCluster(pod) && !this.#isExcused(one)) this.fail(`${name} is ready without the cluster`)
+    } else if (now >= (one.checkedAt ?? 0) + (pod.size > 1 ? 1 : 200)) {
+      one.checkedAt = now // `isOwner` schedules a step, so calling it after each one would stop the clock.
+      if (JOBS.some((job) => pod.isOwner(job))) this.fail(`${name} owns a key before it's ready`)
+      const isListed = now > this.#plan.outageMs && this.#inCluster().some((peer) => lists(peer, pod))
+      one.listedAt = isListed ? (one.listedAt ?? now) : undefined
+      if (now - (one.listedAt ?? now) > 3000) this.fail(`peers count on ${name}, which isn't ready`)
+    }
+  }
+
+  /** Returns what's still wrong. At the end, that has to be nothing. */
+  #unsettled(): string[] {
+    const members = this.#inCluster()
+    const problems = this.#starters.flatMap(({ name, pod, doneAt, readyAt, hasWrongKey, hasRejected }) => {
+      if (doneAt === undefined) return [`a call of ${name} hasn't settled`]
+      const mayWait = hasWrongKey || pod?.status === 'closed' || (hasRejected && members.length === 0)
+      return readyAt === undefined && !mayWait ? [`${name} isn't ready`] : []
+    })
+    const isOne = members.every((one) => one.size === members.length && members.every((other) => lists(one, other)))
+    return isOne ? problems : [...problems, `there are member lists of ${members.map(({ size }) => size)} members`]
+  }
+
+  /** A member that keeps searching is watched for longer than it would wait before it starts a cluster. */
+  #isOver(): boolean {
+    const lastAt = Math.max(this.#plan.outageMs, ...this.#starters.map(({ doneAt }) => doneAt ?? this.#now))
+    const isSearching = this.#starters.some(({ pod, readyAt }) => pod?.status === 'running' && readyAt === undefined)
+    return this.#now - lastAt > (this.#unsettled().length > 0 ? 90_000 : isSearching ? 25_000 : 0)
+  }
+
+  #inCluster(): Pod[] {
+    const joined = this.#starters.flatMap(({ pod, hasWrongKey }) => (pod?.isReady && !hasWrongKey ? [pod] : []))
+    return [...this.#staying, ...joined]
+  }
+
+  #knowsCluster(pod: Pod): boolean {
+    return this.#staying.every(({ local }) => pod.member(local.name) !== undefined)
+  }
+
+  /** Returns true if a newcomer with the same key had to start a second cluster, which this one may have joined. Its
+   *  last connection attempt can time out over 3 s after the outage. */
+  #isExcused({ hasWrongKey }: Starter): boolean {
+    const { outage, outageMs } = this.#plan
+    const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && hasWrongKey)
+    const alike = this.#starters.filter((one) => one.hasWrongKey === hasWrongKey)
+    const hasWaited = alike.some(({ atMs }) => outageMs - atMs > 6000)
+    return isSilent && hasWaited && alike.some(({ readyAt }) => readyAt !== undefined && readyAt < outageMs + 3600)
+  }
+
+  #isCalm(): boolean {
+    const { outage, lossRatio, deadSeed, restart, running, newcomers } = this.#plan
+    return (
+      !(outage || lossRatio || deadSeed || restart || newcomers.some((one) => one.hasWrongKey)) && running.length > 0
+    )
+  }
+
+  #log(name: string, text: string): void {
+    this.world.simulation.transcript.log(name, text)
+  }
+}
+
+function lists(observer: Pod, { local }: Pod): boolean {
+  const member = observer.member(local.name)
+  return member?.state === 'alive' && member.address === local.address
+}
