@@ -83,8 +83,31 @@ describe('a member whose snapshot lists a peer', () => {
     await world.run(60_000)
     assert.deepEqual(stateOf(pod), SEARCHING)
     await world.finish(pod.join([]))
+    await world.run(3100)
     assert.deepEqual(stateOf(pod), ALONE)
   })
+})
+
+it('a round that has waited for a silent seed starts no cluster if a later one was rejected', async () => {
+  const world = new World()
+  world.machineAt(SEED)
+  const pods = ips(1, 2).map((ip) => world.add(ip, keyOf(2)))
+  for (const pod of pods) void pod.join([SEED, '10.8.0.1', ...ips(1, 2)])
+  await world.run(1000)
+  await world.deploy('web', [SEED], keyOf(1))
+  await world.run(60_000)
+  assert.equal(pods.filter(({ isReady }) => isReady).length, 0)
+})
+
+it("a member that the cluster can't reach warns, even if its join was aborted", async () => {
+  const world = new World()
+  await world.deploy('web', [SEED])
+  const pod = world.add(OWN, { advertise: '10.8.0.1' })
+  const controller = new AbortController()
+  pod.join([SEED], { signal: controller.signal }).catch(() => {})
+  controller.abort()
+  await world.run(20_000)
+  assert.match(pod.warnings.join(), /the cluster hasn't accepted this member/)
 })
 
 it('an invalid list leaves the earlier seeds in use, and starts no cluster', async () => {
