@@ -63,17 +63,24 @@ describe('a member whose snapshot lists a peer', () => {
     return { world, peer, pod: world.add(OWN, { snapshotPath: 'snapshot' }) }
   }
 
-  it("rejoins it after join([]), and isn't ready before", async () => {
-    const { world, pod } = await restart()
-    void pod.join([])
-    await world.until(() => pod.isReady, { everyMs: 0, withinMs: 100 })
-    assert.equal(pod.size, 2)
-  })
+  for (const [what, list] of [
+    ['no seeds', []],
+    ['a seed that is down', ['10.8.0.1']],
+    ["a name that doesn't resolve", ['nowhere']],
+  ] as const)
+    it(`passes a required join with ${what}`, async () => {
+      const { world, pod } = await restart()
+      await world.finish(pod.join(list, { required: true }), { withinMs: 100 })
+      assert.deepEqual([pod.isReady, pod.size], [true, 2])
+    })
 
-  it("doesn't wait for seeds that are down", async () => {
-    const { world, pod } = await restart()
-    await world.finish(pod.join(['10.8.0.1'], { required: true }), { withinMs: 1100 })
-    assert.deepEqual([pod.isReady, pod.size], [true, 2])
+  it('starts no cluster with another new member while that peer is slow to respond', async () => {
+    const { world, peer, pod } = await restart()
+    await world.finish(world.add('10.1.0.2').start())
+    peer.host.machine.loop.busy(200)
+    void pod.join(['10.1.0.2'])
+    await world.until(() => pod.isReady, { everyMs: 0 })
+    assert.equal(pod.member(peer.local.name)?.state, 'alive')
   })
 
   it('starts a cluster if the peer has exited, but only once join is called', async () => {
@@ -83,7 +90,6 @@ describe('a member whose snapshot lists a peer', () => {
     await world.run(60_000)
     assert.deepEqual(stateOf(pod), SEARCHING)
     await world.finish(pod.join([]))
-    await world.run(3100)
     assert.deepEqual(stateOf(pod), ALONE)
   })
 })
@@ -123,6 +129,17 @@ it('an invalid list leaves the earlier seeds in use, and starts no cluster', asy
     await world.deploy('web', [SEED])
     await world.until(() => pod.isReady && pod.size === 2, { withinMs: 3100 })
   }
+})
+
+it('a required join passes if a seed has opened its port and started a cluster since its turn', async () => {
+  const world = new World()
+  await world.finish(world.add('10.1.0.2').start())
+  world.machineAt(SEED)
+  world.simulation.network.links.addRule(({ to }) => (to === '10.1.0.2' ? { delayMs: 40 } : 'pass'))
+  const pod = world.add(OWN)
+  world.at(world.now + 20, () => world.add(SEED).join([]))
+  await world.finish(pod.join([SEED, '10.1.0.2'], { required: true }))
+  assert.deepEqual([pod.isReady, pod.size], [true, 3])
 })
 
 describe('slow DNS', () => {
