@@ -22,8 +22,8 @@ export type Report =
     }
   | { readonly kind: 'warning'; readonly text: string }
 
-/** A message to a child process. It exits after `leave` or `close`. */
-export type Command = { readonly action: 'join'; readonly seed: string } | { readonly action: 'leave' | 'close' }
+/** A message to a child process. It exits after `leave` or `destroy`. */
+export type Command = { readonly action: 'join'; readonly seed: string } | { readonly action: 'leave' | 'destroy' }
 
 export class DemoMember {
   readonly name: string

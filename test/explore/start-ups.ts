@@ -91,7 +91,7 @@ class StartUpRun {
     }
     for (const problem of this.#unsettled()) this.fail(problem)
     const pods = [...old.slice(0, this.#plan.restart && -1), ...this.#starters.map(({ pod }) => pod)]
-    await world.finish(Promise.all(pods.map((pod) => pod?.close())))
+    await world.finish(Promise.all(pods.map((pod) => pod?.destroy())))
   }
 
   async #startCluster(): Promise<Pod[]> {

@@ -149,7 +149,7 @@ describe('a faulty decoder or member causes a violation', () => {
       for (let left = inputs; left > 0; left--) fuzzed.feed(ping, new Random(left))
     }
     await assert.rejects(
-      run((fuzzed) => void fuzzed.membership.close(), 1),
+      run((fuzzed) => void fuzzed.membership.destroy(), 1),
       /is closed/,
     )
     const ignoresPackets = (fuzzed: FuzzedMember): void => {

@@ -34,6 +34,6 @@ interopTest('D-22: a member requests extra push/pulls while many members join', 
       return undefined
     })
   } finally {
-    await Promise.all(joining.map((member) => member.close()))
+    await Promise.all(joining.map((member) => member.destroy()))
   }
 })

@@ -43,6 +43,6 @@ interopTest("D-10: an agent's ack counts as a running cluster", async (cluster) 
     assert.deepEqual(agent.errors, [])
   } finally {
     forwarder.close()
-    await Promise.all(nodes.map((node) => node.close()))
+    await Promise.all(nodes.map((node) => node.destroy()))
   }
 })

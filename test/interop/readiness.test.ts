@@ -23,7 +23,7 @@ for (const program of ['agent', 'serf'] as const) {
         }
         assert.deepEqual([go.errors, node.member('go')?.isReady], [[], true])
       } finally {
-        await node.close()
+        await node.destroy()
       }
     },
   )

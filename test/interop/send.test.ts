@@ -26,7 +26,7 @@ for (const how of ['plain', 'encrypted'] as const) {
       }
       assert.equal(await one.send('two', 'echo', 'hello'), 'hello')
     } finally {
-      await Promise.all(nodes.map((node) => node.close()))
+      await Promise.all(nodes.map((node) => node.destroy()))
     }
   })
 }

@@ -24,7 +24,7 @@ it('callbacks run outside of every request, and the caller keeps its own context
   const [one, other] = tenant.run('constructor', () =>
     ['one', 'other'].map((name) => new Membership({ name, bind: '127.0.0.1:0', logger })),
   ) as [Membership, Membership]
-  test.after(() => Promise.all([one.close(), other.close()]), LIMIT)
+  test.after(() => Promise.all([one.destroy(), other.destroy()]), LIMIT)
   const started = new Inbox<true>()
   tenant.run('setup', () => {
     for (const member of [one, other]) {
@@ -55,7 +55,7 @@ it('callbacks run outside of every request, and the caller keeps its own context
       assert.equal(tenant.getStore(), name)
     })
   await Promise.all(['first', 'second'].map(request))
-  await tenant.run('close', () => one.close())
+  await tenant.run('close', () => one.destroy())
 
   const kinds = 'abort closed handler logger member-join onEvent owners-changed query seeds task watch'.split(' ')
   assert.deepEqual(seen, new Map(kinds.map((what) => [what, new Set([undefined])])))

@@ -45,8 +45,8 @@ async function runPair(cycle: number): Promise<void> {
   await first.join([])
   await second.join([first.local.address], { required: true })
   if (cycle % 2 === 0) await second.leave()
-  else await second.close()
-  await first.close()
+  else await second.destroy()
+  await first.destroy()
 }
 
 function resources(): string {

@@ -44,7 +44,7 @@ export interface Transmission {
 export type LinkDecision = 'pass' | 'drop' | { readonly delayMs: number }
 
 /** A custom network fault that can drop or delay each transmission. Add it with
- *  `cluster.simulation.network.links.addRule`. Use `random` rather than `Math.random`, so that the run stays
+ *  `sim.simulation.network.links.addRule`. Use `random` rather than `Math.random`, so that the run stays
  *  reproducible. */
 export type Rule = (transmission: Transmission, random: Random) => LinkDecision
 
@@ -72,7 +72,7 @@ const LAN: Link = {
 
 export const LINK_OPTIONS: readonly (keyof LinkOptions)[] = Object.keys(LAN) as (keyof LinkOptions)[]
 
-/** The links of the simulated network, available as `cluster.simulation.network.links`. A machine can always reach
+/** The links of the simulated network, available as `sim.simulation.network.links`. A machine can always reach
  *  itself. */
 export class Links {
   readonly #random: Random

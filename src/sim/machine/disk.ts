@@ -24,7 +24,7 @@ const DISK_FAULTS: Readonly<Record<DiskFault, string>> = {
   stuck: 'disk is stuck',
 }
 
-/** A member's in-memory disk, as returned by `cluster.disk(name)`. Use it to inject disk faults, or to inspect and edit
+/** A member's in-memory disk, as returned by `sim.disk(name)`. Use it to inject disk faults, or to inspect and edit
  *  the snapshot and keyring files. */
 export class SimDisk implements Storage {
   readonly #files = new Map<string, Uint8Array>()

@@ -18,7 +18,7 @@ exports.smoke = async (Membership, Cluster) => {
   // The receiver stops reading after 2 MiB, and continues later.
   const sizes = await Promise.all([1, 2, 3].map(() => one.send('two', 'size', new Uint8Array(1e6))))
   await two.leave()
-  await one.close()
+  await one.destroy()
 
   const result = JSON.stringify([joined.length, events, responses.length, rtt > 0, sizes])
   if (result !== '[1,["member-join","user-event","member-left"],1,true,[1000000,1000000,1000000]]')

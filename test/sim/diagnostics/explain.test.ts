@@ -164,7 +164,7 @@ describe('explain', () => {
     const conflict = (ip: string): string => `${ip}:7946 was rejected: another process is using this name`
     assert.equal(reasonOf(cluster.member('m-1'), 'm-4'), conflict('10.0.9.2'))
     assert.equal(reasonOf(second, 'm-4'), conflict('10.0.0.4'))
-    await cluster.finish(Promise.all([strict.close(), second.close()]))
+    await cluster.finish(Promise.all([strict.destroy(), second.destroy()]))
   })
 })
 

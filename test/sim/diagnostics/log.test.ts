@@ -39,7 +39,7 @@ it('the member whose clock is behind reports the others', async () => {
     await cluster.finish(odd.join(['10.0.0.1']))
     await cluster.run(10_000)
     assert.deepEqual(warnings, expected)
-    await cluster.finish(odd.close())
+    await cluster.finish(odd.destroy())
     await cluster.close()
   }
 })

@@ -52,7 +52,7 @@ for (const [form, isCompressed, secretKey] of [
       await simulation.run(1000)
       assert.equal(local.member('ghost-0')?.state, 'alive')
       assert.deepEqual(local.stats().warnings, { 'join-failed': 1 }) // No member lists this one.
-      await simulation.finish(local.close())
+      await simulation.finish(local.destroy())
     })
 
     it('get a response if the peer half-closes the stream right after its request', async () => {
@@ -79,7 +79,7 @@ for (const [form, isCompressed, secretKey] of [
       assert.ok(response?.type === 'push-pull')
       assert.equal(response.members[0]?.name, 'local')
       assert.deepEqual(local.stats().warnings, {})
-      await simulation.finish(local.close())
+      await simulation.finish(local.destroy())
     })
   })
 

@@ -81,7 +81,7 @@ describe('a packet that is full of gossip', () => {
       largest > 1000 - 5,
       `${largest} bytes: the test needs a packet that would be too long if the checksum were not counted`,
     )
-    await simulation.finish(second.close())
+    await simulation.finish(second.destroy())
   })
 })
 

@@ -128,7 +128,7 @@ it('the members in the snapshot are contacted until another member is present, a
   const world = new World()
   const options = { ...QUIET, snapshotPath: 'snapshot' }
   const pods = await world.deploy('web', ips(0, 3), options)
-  await world.finish(Promise.all(pods.map((pod) => pod.close())))
+  await world.finish(Promise.all(pods.map((pod) => pod.destroy())))
   const restarted = world.add('10.0.0.1', options)
   await world.finish(restarted.start())
   await world.run(60_000)

@@ -18,7 +18,7 @@ function setUp(seed = 1) {
     const result = await simulation.finish(member.join(seeds))
     return { member, result }
   }
-  const close = () => simulation.finish(Promise.all(members.map((member) => member.close())))
+  const close = () => simulation.finish(Promise.all(members.map((member) => member.destroy())))
   return { simulation, machines, members, start, close }
 }
 

@@ -18,5 +18,5 @@ test('1,000 events that are sent at once reach four other members', { timeout: 1
     if (counts.every((count) => count === 1000)) break
   }
   assert.deepEqual(counts, [1000, 1000, 1000, 1000, 1000])
-  await Promise.all(members.map((member) => member.close()))
+  await Promise.all(members.map((member) => member.destroy()))
 })

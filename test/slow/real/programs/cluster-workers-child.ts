@@ -19,7 +19,7 @@ const MODES: Readonly<Record<string, (port: number) => Promise<readonly [Closabl
     const membership = new Membership({ name: 'web', bind: `127.0.0.1:${port}-${port + 15}` })
     await membership.join(['127.0.0.1'])
     const names = membership.members({ state: 'all' }).map(({ name }) => name)
-    return [membership, names.join()]
+    return [{ close: () => membership.destroy() }, names.join()]
   },
 }
 

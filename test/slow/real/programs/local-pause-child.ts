@@ -28,7 +28,7 @@ for (const membership of members) {
 const [first, ...others] = members as [Membership, ...Membership[]]
 await first.start()
 for (const other of others) await other.join([first.local.address])
-process.on('disconnect', () => void Promise.all(members.map((membership) => membership.close())))
+process.on('disconnect', () => void Promise.all(members.map((membership) => membership.destroy())))
 process.on('message', () => send(observe()))
 send({ address: first.local.address })
 

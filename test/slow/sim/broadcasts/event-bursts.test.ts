@@ -151,7 +151,7 @@ describe('user events that wait', () => {
     sender.on('closed', ({ type }) => events.push(type))
     const sent = Array.from({ length: 300 }, (_, index) => sender.sendEvent('invalidate', String(index)))
     const unsent = 300 - (counts.get('m-1') ?? 0)
-    await cluster.finish(sender.close())
+    await cluster.finish(sender.destroy())
     await Promise.all(sent)
     const message = `${unsent} user event(s) weren't sent, because this Membership closed first. Await sendEvent() before you close it`
     assert.deepEqual(events, [`events-unsent: ${message}`, 'closed'])

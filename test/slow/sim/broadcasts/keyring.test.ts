@@ -158,7 +158,7 @@ describe('keys of a running cluster', () => {
         await cluster.settle()
         cluster.cut('m-1', 'm-2')
         const listing = keyring.list()
-        const closing = cluster.member('m-1').close()
+        const closing = cluster.member('m-1').destroy()
         await cluster.finish(Promise.all([assert.rejects(listing, { code: 'ERR_CLOSED' }), closing]))
         await cluster.finish(assert.rejects(keyring.list(), { code: 'ERR_CLOSED' }))
         cluster.crash('m-1')

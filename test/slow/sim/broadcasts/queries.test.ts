@@ -123,7 +123,7 @@ describe('a query', () => {
       ]
       control.abort(new Error('enough'))
       await assert.rejects(two.collect(), /enough/)
-      await cluster.finish(cluster.member('m-1').close())
+      await cluster.finish(cluster.member('m-1').destroy())
       assert.equal(one.outcome, 'closed')
       const late = cluster.member('m-1').query('load', undefined, { signal: new AbortController().signal })
       assert.deepEqual([late.outcome, await late.collect()], ['closed', []])

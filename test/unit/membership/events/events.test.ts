@@ -30,6 +30,6 @@ describe('`previous` of a member event', () => {
       'member-suspect m-3: alive to suspect',
       'member-dead m-3: suspect to dead',
     ])
-    await simulation.finish(first.close())
+    await simulation.finish(first.destroy())
   })
 })

@@ -49,7 +49,7 @@ describe('sim/time/idle.ts', () => {
     const readQuery = async (): Promise<void> => {
       for await (const _ of member.query('name'));
     }
-    const finish = (call: string): string => `cluster.finish(cluster.member('a').${call})`
+    const finish = (call: string): string => `sim.finish(sim.member('a').${call})`
     const cases: [() => Promise<unknown>, string][] = [
       [() => member.setTags({ role: 'db' }), finish('setTags(...)')],
       [() => member.ping('b'), finish('ping(...)')],
@@ -57,8 +57,8 @@ describe('sim/time/idle.ts', () => {
       [() => member.query('name').collect(), finish('query(...).collect()')],
       [readQuery, finish('query(...).collect()')],
       [() => cluster.service('a').publish('text'), finish('setTags(...)')],
-      [() => cluster.service('a').work(), 'cluster.finish(...)'],
-      [() => cluster.sleep(100), 'cluster.run(100)'],
+      [() => cluster.service('a').work(), 'sim.finish(...)'],
+      [() => cluster.sleep(100), 'sim.run(100)'],
       // Not enough time passes for these.
       [() => Promise.all([cluster.run(1), member.setTags({ role: 'web' })]), finish('setTags(...)')],
       [() => member.leave(), finish('leave(...)')],
