@@ -27,7 +27,7 @@ for (const options of OPTIONS) {
     const cluster = await started(seed, options)
     const [owner, hung] = cluster
       .member('m-1')
-      .owners('job', 2)
+      .owners('job', { count: 2 })
       .map(({ name }) => name) as [string, string]
     const peers = cluster.names.filter((name) => name !== owner && name !== hung).map((name) => cluster.member(name))
     const isDead = (name: string) => () => peers.every((peer) => peer.member(name)?.state === 'dead')
@@ -56,9 +56,8 @@ for (const pauseMs of PAUSES_MS) {
     const cluster = await started(seed, {})
     const seen = new Set<string>()
     for (const name of cluster.names) {
-      cluster.member(name).on('members-changed', ({ events }) => {
-        for (const { type, member } of events) if (member.name === 'm-10') seen.add(type)
-      })
+      for (const type of ['member-suspect', 'member-dead'] as const)
+        cluster.member(name).on(type, ({ member }) => member.name === 'm-10' && seen.add(type))
     }
     cluster.pause('m-10')
     await cluster.run(pauseMs)

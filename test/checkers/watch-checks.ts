@@ -21,7 +21,7 @@ export function watchChecks(observer: string, membership: Membership): () => voi
     membership.watch(filter, ({ peers, added, removed, updated }) => {
       for (const peer of removed) replace(peer.name, peer, undefined)
       for (const peer of added) replace(peer.name, undefined, peer)
-      for (const { peer, previous } of updated) replace(peer.name, previous, peer)
+      for (const { member, previous } of updated) replace(member.name, previous, member)
       if (!hasExactly(copy, peers)) problem ??= "the changes don't add up to `peers`"
     })
     return { filter, copy }

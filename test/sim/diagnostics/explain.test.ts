@@ -6,6 +6,7 @@ import { ClosedError, OptionsError, TimeoutError } from '../../../src/base/error
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import type { Explanation } from '../../../src/membership/diagnostics/explain.ts'
 import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
+import type { HistoryEntry } from '../../../src/swim/members/history.ts'
 
 function kinds({ entries }: Explanation): string[] {
   return entries.map(({ kind }) => kind)
@@ -60,14 +61,15 @@ describe('explain', () => {
     assertInOrder(kinds(explanation), wanted)
     // A suspected member may be probed again, with other helpers.
     const helpers = new Set<string>()
-    for (const entry of explanation.entries) {
+    const entries = explanation.entries as readonly HistoryEntry[]
+    for (const entry of entries) {
       if (entry.kind === 'indirect-ping-sent') {
         assert.ok(entry.helpers.length === 3 && entry.overTcp)
         for (const helper of entry.helpers) helpers.add(helper)
       }
       if (entry.kind === 'nack-received') assert.ok(helpers.has(entry.helper), `${entry.helper} is a helper`)
     }
-    const confirmed = explanation.entries.flatMap((entry) => (entry.kind === 'confirmed' ? [entry] : []))
+    const confirmed = entries.flatMap((entry) => (entry.kind === 'confirmed' ? [entry] : []))
     const ends = confirmed.map(({ atMs, endsInMs }) => atMs + endsInMs)
     assert.deepEqual(
       ends,

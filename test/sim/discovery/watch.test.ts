@@ -22,7 +22,7 @@ async function start(filter: MemberFilter = API, seed = 1) {
       [
         ...removed.map(({ name }) => `-${name}`).sort(),
         ...added.map(({ name }) => `+${name}`).sort(),
-        ...updated.map(({ peer }) => `~${peer.name}`),
+        ...updated.map(({ member }) => `~${member.name}`),
       ].join(' '),
     )
   }
@@ -88,7 +88,7 @@ describe('watch', () => {
     const { cluster, changes, take } = await start()
     await cluster.finish(cluster.member('api-1').setTags({ version: '2' }))
     await cluster.finish(cluster.member('web').setTags({ version: '2' }))
-    const { peer, previous } = changes.at(-1)?.updated[0] ?? assert.fail()
+    const { member: peer, previous } = changes.at(-1)?.updated[0] ?? assert.fail()
     assert.deepEqual([take(), previous.tags, peer.tags], [['~api-1'], API.tags, { role: 'api', version: '2' }])
     await cluster.finish(cluster.member('api-1').setTags({ role: 'db' }))
     assert.deepEqual(take(), ['-api-1'])

@@ -63,7 +63,7 @@ describe('a member that is paused during a probe', () => {
           await cluster.run(10_000)
           assert.deepEqual(falseReports(cluster, now), [])
           assert.equal(cluster.member(PAUSED).stats().warnings['local-pause'], 1)
-          assert.equal(cluster.member(PAUSED).health, 0, 'its health score has recovered')
+          assert.equal(cluster.member(PAUSED).stats().health, 0, 'its health score has recovered')
         })
       })
     }

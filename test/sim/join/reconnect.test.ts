@@ -85,7 +85,7 @@ describe('a member that is cut off alone', () => {
       cluster.heal()
       await cluster.settle({ withinMs: INTERVAL_MS + AGREE_MS })
       assert.deepEqual(
-        cluster.events.filter(({ type }) => type === 'conflict'),
+        cluster.names.filter((name) => cluster.member(name).stats().warnings['name-conflict']),
         [],
       )
     })

@@ -53,7 +53,7 @@ describe('two clusters that have become one through a wrong seed', () => {
     await simulation.until(isKnown)
     const howKnown = (by: Running | undefined, name: string): string => {
       const [entry] = by?.membership.explain(name).entries ?? []
-      return entry?.kind === 'added' ? `${entry.how} ${entry.receivedFrom.replace(/:.*/, '')}` : ''
+      return entry?.kind === 'added' ? `${entry.how} ${String(entry.receivedFrom).replace(/:.*/, '')}` : ''
     }
     assert.equal(howKnown(green[2], 'blue-1'), 'contacted 10.0.0.4')
     assert.match(howKnown(blue[0], 'green-4'), /^(gossip|push-pull) 10\.0\.0\.3$/)

@@ -1,6 +1,7 @@
 // The invariant checks do not change a run, and detect violations of a real member.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { serfOf } from '../../../src/membership/membership.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import { checkedCluster } from '../../checkers/checked-cluster.ts'
 import { type InvariantName, invariantErrorIn } from '../../checkers/invariants.ts'
@@ -8,8 +9,8 @@ import { lengthProblem } from '../../checkers/suspicion-checks.ts'
 
 type Row = Record<string, unknown>
 
-/** Changes what `m-2` returns from one of its methods. */
-type Corruption = readonly [InvariantName, 'members' | 'stats', (result: never) => unknown]
+/** Changes what `m-2` returns from `members`, or a property of its protocol. */
+type Corruption = readonly [InvariantName, 'members' | 'lamportTimes' | 'queues', (result: never) => unknown]
 
 const changed =
   (name: string, change: Row) =>
@@ -21,12 +22,8 @@ const CORRUPTIONS: readonly Corruption[] = [
   ['events-match-members', 'members', changed('m-3', { state: 'suspect' })],
   ['self-is-alive', 'members', changed('m-2', { state: 'dead' })],
   ['addresses-are-correct', 'members', changed('m-3', { address: '10.0.0.9:7946' })],
-  ['lamport-never-falls', 'stats', (stats: Row) => ({ ...stats, lamportTimes: { members: 0, events: 0, queries: 0 } })],
-  [
-    'queues-within-bounds',
-    'stats',
-    ({ queues, ...stats }: Row) => ({ ...stats, queues: { ...(queues as Row), membership: 4 } }),
-  ],
+  ['lamport-never-falls', 'lamportTimes', () => ({ members: 0, events: 0, queries: 0 })],
+  ['queues-within-bounds', 'queues', (queues: Row) => ({ ...queues, membership: 4 })],
 ]
 
 async function startThree(cluster: Cluster): Promise<Cluster> {
@@ -63,8 +60,9 @@ describe('the invariant checks', () => {
     it(`detect a violation of ${invariant}`, async () => {
       const cluster = await startThree(checkedCluster({ seed: 3 }))
       const member = cluster.member('m-2')
-      const original = member[method].bind(member) as () => never
-      Object.defineProperty(member, method, { value: () => corrupt(original()) })
+      const [members, serf] = [member.members.bind(member) as () => never, serfOf(member)]
+      if (method === 'members') Object.defineProperty(member, method, { value: () => corrupt(members()) })
+      else Object.defineProperty(serf, method, { value: corrupt(serf?.[method] as never) })
       await assertViolates(cluster, invariant)
     })
   }

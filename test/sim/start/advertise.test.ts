@@ -151,7 +151,6 @@ function setUp() {
     for (const type of ['member-join', 'member-suspect', 'member-dead'] as const) {
       member.on(type, (event) => log.push(`${name} ${type} ${event.member.name}`))
     }
-    member.on('conflict', (event) => log.push(`${name} conflict ${event.name}`))
     member.on('warning', ({ code, message }) => log.push(`${name} warning ${code}: ${message}`))
     await simulation.finish(member.start())
     return member

@@ -1,6 +1,7 @@
 // Bursts of user events: the sender limits its rate, so that each member emits all of them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { serfOf } from '../../../../src/membership/membership.ts'
 import { Cluster, type ClusterOptions } from '../../../../src/sim/cluster.ts'
 
 /** Starts members with the profile `local`, which is the fastest. Returns how many user events each of them emits. */
@@ -60,7 +61,7 @@ describe('a burst of user events', () => {
     const waiting = () => sent - (counts.get('m-1') ?? 0)
     while (waiting() < 1000) send()
     assert.ok(sent > 1250 && sent < 1260, `${sent}`)
-    assert.equal(sender.stats().queues.events, sent)
+    assert.equal(serfOf(sender)?.queues.events, sent)
     assert.equal(await sender.sendEvent('invalidate', 'one too many'), false)
     assert.equal(sender.stats().warnings['queue-full'], 1)
     await cluster.until(() => [...counts.values()].every((count) => count === sent), { withinMs: 60_000 })

@@ -1,6 +1,7 @@
 // User events that were sent before a member joined are not emitted there, and all later ones are (`replayOnJoin`).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { serfOf } from '../../../../src/membership/membership.ts'
 import type { Cluster, SimMemberOptions } from '../../../../src/sim/cluster.ts'
 import { forEachSeed } from '../../../sim/support/seeds.ts'
 
@@ -111,7 +112,7 @@ describe('a member without a snapshot', () => {
     await cluster.run(300)
     await sendTo(cluster, all, 'old')
     // If m-3 joined through a member that the event has not reached, the event would be new for both.
-    const hasReached = (name: string) => cluster.member(name).stats().lamportTimes.events > 1
+    const hasReached = (name: string) => (serfOf(cluster.member(name))?.lamportTimes.events ?? 0) > 1
     await cluster.until(() => cluster.names.every(hasReached), { everyMs: 1 })
     cluster.crash('m-3')
     const started = cluster.restart('m-3', { joins: false })

@@ -2,7 +2,7 @@
 // lines below `@ts-expect-error` compiles.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Membership } from '../../../../src/index.ts'
+import { type MemberEvent, Membership, MembershipError, SizeError } from '../../../../src/index.ts'
 
 interface User {
   readonly name: string
@@ -36,7 +36,7 @@ async function typed(cluster: Membership<Messages>): Promise<void> {
 }
 
 async function untyped(cluster: Membership): Promise<void> {
-  const count = await cluster.send<number>('web-2', 'count', { any: 'payload' })
+  const count: number = await cluster.send('web-2', 'count', { any: 'payload' })
   count.toFixed()
   cluster.onMessage('count', ({ any }) => any)
   cluster.onEvent('changed', (key: string) => key.trim())
@@ -47,4 +47,16 @@ async function untyped(cluster: Membership): Promise<void> {
 test('a typed instance is an ordinary one', () => {
   const cluster: Membership = new Membership<Messages>()
   assert.deepEqual([cluster.size, typeof typed, typeof untyped], [0, 'function', 'function'])
+})
+
+test('comparing the code narrows an error, and the name narrows a member event', () => {
+  const error: unknown = new SizeError('data', 2, 1)
+  assert.equal(error instanceof MembershipError && error.code === 'ERR_SIZE' && error.usedBytes, 2)
+  // @ts-expect-error only a JoinError has failures
+  assert.equal(error instanceof MembershipError && error.code === 'ERR_SIZE' && error.failures, undefined)
+  assert.equal(new Error() instanceof MembershipError, false)
+  const onJoin = (_event: MemberEvent<'member-join'>): void => {}
+  const onAny = (_event: MemberEvent): void => {}
+  // @ts-expect-error another event
+  new Membership().on('member-join', onJoin).on('member-left', onAny).on('member-left', onJoin)
 })
