@@ -40,6 +40,7 @@ export function checkedCluster<Service = unknown>(
         checks.set(name, memberChecks)
         watches.set(name, watchChecks(name, membership))
         for (const type of EVENT_TYPES) membership.on(type, (event) => check(() => memberChecks.checkEvent(event)))
+        membership.serf.onQuery('*', (_, query) => check(() => memberChecks.checkQuery(query)))
       },
       afterStep: (name) => {
         check(() => checks.get(name)?.checkState())

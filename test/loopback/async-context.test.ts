@@ -30,8 +30,9 @@ it('callbacks run outside of every request, and the caller keeps its own context
     for (const member of [one, other]) {
       member.onMessage('read', see('handler'))
       member.onEvent('changed', see('onEvent'))
+      member.serf.onQuery('load', see('query'))
       member.watch({}, see('watch'))
-      for (const type of ['member-join', 'query', 'owners-changed', 'closed'] as const) member.on(type, see(type))
+      for (const type of ['member-join', 'owners-changed', 'closed'] as const) member.on(type, see(type))
     }
     one.whileOwner('job', async (signal) => {
       see('task')()
@@ -51,7 +52,7 @@ it('callbacks run outside of every request, and the caller keeps its own context
   const request = (name: string) =>
     tenant.run(name, async () => {
       await Promise.all([one.send('other', 'read'), one.send('one', 'read'), one.sendEvent('changed')])
-      one.query('load').cancel()
+      one.serf.query('load').cancel()
       assert.equal(tenant.getStore(), name)
     })
   await Promise.all(['first', 'second'].map(request))

@@ -7,14 +7,14 @@ exports.smoke = async (Membership, Cluster) => {
   const two = new Membership({ ...options, name: 'two' })
   const events = []
   for (const type of ['member-join', 'user-event', 'member-left']) one.on(type, () => events.push(type))
-  two.on('query', ({ respond }) => respond('pong'))
+  two.serf.onQuery('ping', (_, { respond }) => respond('pong'))
   two.onMessage('size', (payload) => payload.length)
 
   await one.join([])
   const { joined } = await two.join([one.local.address])
   two.sendEvent('hello')
-  const responses = await one.query('ping', undefined, { filterNodes: ['two'], timeoutMs: 5000 }).collect()
-  const rtt = await one.ping('two')
+  const responses = await one.serf.query('ping', undefined, { names: ['two'], timeoutMs: 5000 }).collect()
+  const rtt = await one.serf.ping('two')
   // The receiver stops reading after 2 MiB, and continues later.
   const sizes = await Promise.all([1, 2, 3].map(() => one.send('two', 'size', new Uint8Array(1e6))))
   await two.leave()

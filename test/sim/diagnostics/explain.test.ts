@@ -193,38 +193,42 @@ describe('round-trip times', () => {
       for (const other of cluster.names) {
         if (one === other) continue
         const trueMs = 2 * oneWayMs(one, other)
-        const estimateMs = member.rtt(one, other) as number
+        const estimateMs = member.serf.rtt(one, other) as number
         const isClose = Math.abs(estimateMs - trueMs) < Math.max(2, 0.2 * trueMs)
         assert.ok(isClose, `${one} to ${other}: ${estimateMs}, true ${trueMs}`)
       }
     }
-    assert.equal(member.rtt('m-3'), member.rtt('m-3', 'm-1'))
-    assert.equal(member.rtt('m-3', 'unknown'), undefined)
-    assert.equal(member.coordinate('unknown'), undefined)
+    assert.equal(member.serf.rtt('m-3'), member.serf.rtt('m-3', 'm-1'))
+    assert.equal(member.serf.rtt('m-3', 'unknown'), undefined)
+    assert.equal(member.serf.coordinate('unknown'), undefined)
     for (const name of [42, {}, null, ''] as unknown as string[]) {
-      for (const call of [() => member.rtt(name), () => member.rtt('m-3', name), () => member.coordinate(name)]) {
+      for (const call of [
+        () => member.serf.rtt(name),
+        () => member.serf.rtt('m-3', name),
+        () => member.serf.coordinate(name),
+      ]) {
         assert.throws(call, OptionsError, `${name}`)
       }
     }
-    assert.equal(member.coordinate(), member.coordinate('m-1'))
-    assert.ok(Object.isFrozen(member.coordinate('m-2')))
+    assert.equal(member.serf.coordinate(), member.serf.coordinate('m-1'))
+    assert.ok(Object.isFrozen(member.serf.coordinate('m-2')))
   })
 
   it('ping() returns the true value, also for several pings at once, and rejects with TimeoutError if the member is dead', async () => {
     await using cluster = await startAtThreePlaces()
     const member = cluster.member('m-1')
     const names = cluster.names.filter((name) => name !== 'm-1')
-    const measuredMs = await cluster.finish(Promise.all(names.map((name) => member.ping(name))))
+    const measuredMs = await cluster.finish(Promise.all(names.map((name) => member.serf.ping(name))))
     for (const [at, name] of names.entries()) {
       const trueMs = 2 * oneWayMs('m-1', name)
       assert.ok(Math.abs((measuredMs[at] as number) - trueMs) < 0.001, `${name}: ${measuredMs[at]}, true ${trueMs}`)
     }
     assert.deepEqual(kinds(member.explain('m-5')), ['added'], 'ping() adds nothing to the history')
     cluster.crash('m-5', { how: 'unplugged' })
-    await assert.rejects(cluster.finish(member.ping('m-5')), TimeoutError)
-    await assert.rejects(cluster.finish(member.ping('m-99')), OptionsError)
-    await assert.rejects(cluster.finish(member.ping('m-1')), OptionsError)
+    await assert.rejects(cluster.finish(member.serf.ping('m-5')), TimeoutError)
+    await assert.rejects(cluster.finish(member.serf.ping('m-99')), OptionsError)
+    await assert.rejects(cluster.finish(member.serf.ping('m-1')), OptionsError)
     await cluster.close()
-    await assert.rejects(member.ping('m-2'), ClosedError)
+    await assert.rejects(member.serf.ping('m-2'), ClosedError)
   })
 })

@@ -32,8 +32,8 @@ type Request struct {
 	IgnoreOld bool   `json:"ignoreOld"`
 	Prune     bool   `json:"prune"`
 	// For queries.
-	FilterNodes []string          `json:"filterNodes"`
-	FilterTags  map[string]string `json:"filterTags"`
+	FilterNodes []string          `json:"names"`
+	FilterTags  map[string]string `json:"tagPatterns"`
 	Ack         bool              `json:"ack"`
 	RelayFactor uint8             `json:"relayFactor"`
 	TimeoutMs   int               `json:"timeoutMs"`

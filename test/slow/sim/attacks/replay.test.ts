@@ -29,7 +29,7 @@ function startAndRecord(cluster: Cluster): Promise<Uint8Array[]> {
   return record(cluster, async () => {
     await cluster.start(NAMES)
     cluster.member('m-1').sendEvent('deploy')
-    cluster.member('m-1').query('clean-up')
+    cluster.member('m-1').serf.query('clean-up')
     await cluster.run(2000)
   })
 }
@@ -38,10 +38,13 @@ function startAndRecord(cluster: Cluster): Promise<Uint8Array[]> {
 async function replay(cluster: Cluster, packets: readonly Uint8Array[], types: readonly string[]): Promise<string[]> {
   const attacker = await Attacker.start(cluster)
   const before = cluster.events.length
+  const queries: string[] = []
+  if (types.includes('query'))
+    for (const name of cluster.names) cluster.member(name).serf.onQuery('*', () => queries.push(`${name} query`))
   for (const packet of packets) attacker.sendBytes(packet, addressOf(cluster, 'm-1'))
   await cluster.run(10_000)
   const events = cluster.events.slice(before).filter(({ type }) => types.includes(type))
-  return events.map(({ observer, type }) => `${observer} ${type}`).sort()
+  return [...events.map(({ observer, type }) => `${observer} ${type}`), ...queries].sort()
 }
 
 describe('recorded packets of an encrypted cluster', () => {
@@ -89,11 +92,16 @@ describe('recorded packets of an encrypted cluster', () => {
 
   for (const replayOnJoin of [false, true]) {
     it(`cause no query while a member restarts${replayOnJoin ? ' with replayOnJoin' : ''}`, async () => {
-      const cluster = new Cluster({ seed: 1, options: { ...SETUP, replayOnJoin } })
+      const queries: string[] = []
+      const cluster = new Cluster({
+        seed: 1,
+        options: { ...SETUP, replayOnJoin },
+        service: ({ name, membership }) => void membership.serf.onQuery('*', () => queries.push(name)),
+      })
       const packets = await startAndRecord(cluster)
       const attacker = await Attacker.start(cluster)
       cluster.crash('m-1')
-      const before = cluster.events.length
+      assert.deepEqual(queries.splice(0).sort(), NAMES)
       const endsAt = cluster.now + 1000
       const send = (): void => {
         for (const packet of packets) attacker.sendBytes(packet, addressOf(cluster, 'm-1'))
@@ -102,10 +110,7 @@ describe('recorded packets of an encrypted cluster', () => {
       send()
       await cluster.restart('m-1')
       await cluster.run(10_000)
-      assert.deepEqual(
-        cluster.events.slice(before).filter(({ type }) => type === 'query'),
-        [],
-      )
+      assert.deepEqual(queries, [])
       await cluster.close()
     })
   }

@@ -9,9 +9,7 @@ import { forEachSeed } from '../../../sim/support/seeds.ts'
 function respondToLoad(cluster: Cluster, ...silent: readonly string[]): void {
   for (const name of cluster.names) {
     if (silent.includes(name)) continue
-    cluster.member(name).on('query', ({ name: query, respond }) => {
-      if (query === 'load') respond(name)
-    })
+    cluster.member(name).serf.onQuery('load', (_, { respond }) => respond(name))
   }
 }
 
@@ -25,11 +23,11 @@ interface Result {
 /** Sends the query `load` and waits until it has ended. */
 async function queryLoad(cluster: Cluster, requester: string, options: QueryOptions = {}): Promise<Result> {
   const began = cluster.now
-  const query = cluster.member(requester).query('load', undefined, options)
+  const query = cluster.member(requester).serf.query('load', undefined, options)
   await cluster.finish(query.ended)
   const tookMs = cluster.now - began
   const [responses, acks] = await Promise.all([query.collect(), query.acks.collect()])
-  for (const { from, payload } of responses) assert.equal(new TextDecoder().decode(payload), from)
+  for (const { from, payload } of responses) assert.equal(payload, from)
   return { query, from: responses.map(({ from }) => from), acks, tookMs }
 }
 
@@ -56,16 +54,16 @@ describe('a query', () => {
       await cluster.settle()
       respondToLoad(cluster, 'm-1', 'm-3')
       const even = ['m-10', 'm-2', 'm-4', 'm-6', 'm-8']
-      const web = await queryLoad(cluster, 'm-1', { filterTags: { role: '^web$' } })
+      const web = await queryLoad(cluster, 'm-1', { tagPatterns: { role: '^web$' } })
       assert.deepEqual([...web.from].sort(), even)
       assert.equal(web.query.outcome, 'complete')
       const two = await queryLoad(cluster, 'm-1', {
-        filterTags: { role: 'e' },
-        filterNodes: ['m-2', 'm-3', 'm-9'],
+        tagPatterns: { role: 'e' },
+        names: ['m-2', 'm-3', 'm-9'],
         ack: true,
       })
       assert.deepEqual([two.from, two.acks, two.query.outcome], [['m-2'], ['m-2'], 'complete'])
-      const none = await queryLoad(cluster, 'm-1', { filterTags: { role: 'nothing' } })
+      const none = await queryLoad(cluster, 'm-1', { tagPatterns: { role: 'nothing' } })
       // Members that the requester does not know could match, so the query lasts until its timeout.
       assert.deepEqual([none.from, none.query.outcome, Math.round(none.tookMs)], [[], 'timeout', 6400])
     })
@@ -118,14 +116,14 @@ describe('a query', () => {
       await cluster.settle()
       const control = new AbortController()
       const [one, two] = [
-        cluster.member('m-1').query('load'),
-        cluster.member('m-1').query('load', undefined, { signal: control.signal }),
+        cluster.member('m-1').serf.query('load'),
+        cluster.member('m-1').serf.query('load', undefined, { signal: control.signal }),
       ]
       control.abort(new Error('enough'))
       await assert.rejects(two.collect(), /enough/)
       await cluster.finish(cluster.member('m-1').destroy())
       assert.equal(one.outcome, 'closed')
-      const late = cluster.member('m-1').query('load', undefined, { signal: new AbortController().signal })
+      const late = cluster.member('m-1').serf.query('load', undefined, { signal: new AbortController().signal })
       assert.deepEqual([late.outcome, await late.collect()], ['closed', []])
     })
   })

@@ -111,7 +111,9 @@ async function send(
   const sending = (async () => {
     for (const end = cluster.now + forMs; cluster.now < end; ) {
       const name = `event-${sent.length}`
-      cluster.member(senders[sent.length % senders.length] as string).sendEvent(name, new Uint8Array(bytes))
+      cluster
+        .member(senders[sent.length % senders.length] as string)
+        .sendEvent(name, new Uint8Array(bytes), { raw: true })
       sent.push(name)
       await cluster.sleep(everyMs)
     }

@@ -55,7 +55,7 @@ for (const turnMs of [60, 300, 700]) {
 
     test('all user events arrive', async (cluster) => {
       const received = new Set<string>()
-      cluster.member('m-5').on('user-event', ({ payload }) => received.add(payload.join()))
+      cluster.member('m-5').on('user-event', ({ payload }) => received.add(payload))
       for (let count = 0; count < 100; count++) {
         cluster.member('m-1').sendEvent('changed', `${count}`)
         await cluster.run(100)

@@ -47,15 +47,15 @@ describe('sim/time/idle.ts', () => {
     const cluster = await startCluster(test)
     const member = cluster.member('a')
     const readQuery = async (): Promise<void> => {
-      for await (const _ of member.query('name'));
+      for await (const _ of member.serf.query('name'));
     }
     const finish = (call: string): string => `sim.finish(sim.member('a').${call})`
     const cases: [() => Promise<unknown>, string][] = [
       [() => member.setTags({ role: 'db' }), finish('setTags(...)')],
-      [() => member.ping('b'), finish('ping(...)')],
+      [() => member.serf.ping('b'), finish('serf.ping(...)')],
       [() => member.keyring.list(), finish('keyring.list(...)')],
-      [() => member.query('name').collect(), finish('query(...).collect()')],
-      [readQuery, finish('query(...).collect()')],
+      [() => member.serf.query('name').collect(), finish('serf.query(...).collect()')],
+      [readQuery, finish('serf.query(...).collect()')],
       [() => cluster.service('a').publish('text'), finish('setTags(...)')],
       [() => cluster.service('a').work(), 'sim.finish(...)'],
       [() => cluster.sleep(100), 'sim.run(100)'],
@@ -96,7 +96,7 @@ describe('sim/time/idle.ts', () => {
     await cluster.run(1)
     cluster.crash('b')
     void cluster.member('a').setTags({ role: 'db' })
-    void cluster.member('a').query('name')
+    void cluster.member('a').serf.query('name')
     await turns()
     await cluster.close()
   })
