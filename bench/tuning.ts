@@ -8,7 +8,7 @@ import { Cluster, type SimMemberOptions } from '../src/sim/index.ts'
 
 const OPTIONS: readonly SimMemberOptions[] = [
   {},
-  { probeIntervalMs: 500, probeTimeoutMs: 250 },
+  { probeIntervalMs: 500 },
   { suspicionMult: 8 },
   { suspicionMult: 8, unreachableMult: 8 },
   { profile: 'wan' },
