@@ -9,8 +9,8 @@ import { Cluster, type SimMemberOptions } from '../src/sim/index.ts'
 const OPTIONS: readonly SimMemberOptions[] = [
   {},
   { probeIntervalMs: 500 },
-  { suspicionMult: 8 },
-  { suspicionMult: 8, unreachableMult: 8 },
+  { maxPauseMs: 10_000 },
+  { maxOutageMs: 10_000 },
   { profile: 'wan' },
 ]
 const PAUSES_MS = [1000, 2000, 4000, 6000, 10_000]

@@ -86,7 +86,13 @@ describe('the invariant checks', () => {
   it('detect a suspicion that ends too early or too late', () => {
     // In a cluster of two, no member can confirm a suspicion, so there is only one timeout: 4 s. The time in which the
     // observer was paused does not count.
-    const rules = { probeIntervalMs: 1_000, suspicionMult: 4, suspicionMaxTimeoutMult: 6 }
+    const rules = {
+      probeIntervalMs: 1_000,
+      suspicionMult: 4,
+      suspicionMaxTimeoutMult: 6,
+      maxPauseMs: 0,
+      maxOutageMs: 0,
+    }
     const suspicion = { earliestAt: 0, latestAt: 0, pausedMs: 0, least: 2, most: 2 }
     const isWrong = (endMs: number, pausedMs: number) => lengthProblem(suspicion, endMs, pausedMs, rules) !== undefined
     assert.deepEqual(
