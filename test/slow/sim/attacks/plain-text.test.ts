@@ -4,11 +4,12 @@ import { it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'
 import { KEY_QUERIES } from '../../../../src/serf/query/keyring-queries.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
+import { REFUSAL } from '../../../../src/wire/stream.ts'
 import { PORT } from '../../../sim/support/attack-packets.ts'
 import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
 import { Address, decodeSerfMessage, encodePacket, encodeStream } from '../../../wire.ts'
 
-it('without a secret key, a member responds to a private address over UDP and TCP, but not to a public one', async () => {
+it('without a secret key, a member responds to a private address, and only refuses a public one', async () => {
   const cluster = new Cluster({ seed: 1 })
   await cluster.start(1)
   const { simulation } = cluster
@@ -24,11 +25,12 @@ it('without a secret key, a member responds to a private address over UDP and TC
       failed: () => {},
     })
     transport.send(encodePacket([ping]), to)
-    const stream = transport.dial(to, { data: () => responses.add(`${name} TCP`), closed: () => {} })
+    const data = (bytes: Uint8Array) => responses.add(`${name} ${Buffer.compare(bytes, REFUSAL) ? 'TCP' : 'refusal'}`)
+    const stream = transport.dial(to, { data, closed: () => {} })
     stream.write(encodeStream(ping, { role: 'dialler' }))
   }
   await cluster.run(1000)
-  assert.deepEqual([...responses].sort(), ['private TCP', 'private UDP'])
+  assert.deepEqual([...responses].sort(), ['private TCP', 'private UDP', 'public refusal'])
   await cluster.close()
 })
 

@@ -51,7 +51,7 @@ async function startMembers(cluster: Cluster, count: number): Promise<void> {
 }
 
 describe('a member with a snapshot', () => {
-  scenario('rejoins by itself after it was killed, and the others emit no join or leave', OPTIONS, async (cluster) => {
+  scenario('rejoins by itself after it was killed, and the others report the restart', OPTIONS, async (cluster) => {
     await startMembers(cluster, 5)
     const { incarnation } = cluster.member('m-3').local
     cluster.crash('m-3')
@@ -60,10 +60,10 @@ describe('a member with a snapshot', () => {
     await cluster.settle()
     assert.ok(cluster.member('m-3').local.incarnation > incarnation)
     const seen = cluster.events.slice(from).filter(({ about, type }) => about === 'm-3' && type !== 'member-suspect')
-    assert.deepEqual(
-      seen.filter(({ type }) => type !== 'member-recover'),
-      [],
-    )
+    for (const name of ['m-1', 'm-2', 'm-4', 'm-5']) {
+      const types = seen.filter(({ observer }) => observer === name).map(({ type }) => type)
+      assert.deepEqual(types, ['member-dead', 'member-join'])
+    }
     await cluster.run(10_000)
     assert.deepEqual(aliveIn(fileOf(cluster, 'm-3')), ['m-1', 'm-2', 'm-3', 'm-4', 'm-5'])
   })
