@@ -353,3 +353,43 @@ it('a member whose first seed was still joining gets an event from a member whos
   await world.run(60_000)
   assert.deepEqual(names, ['wanted'])
 })
+
+describe('a deploy without a fault causes no warning', () => {
+  it('if each member returns at another address, and DNS lags', async () => {
+    for (const seed of seeds(20)) {
+      await using world = new World(seed)
+      const random = world.simulation.random('deploy')
+      const addresses = ips(1, 2)
+      world.dns('web', addresses)
+      const all = addresses.map((ip, at) => world.add(ip, { name: `web-${at}` }))
+      await world.finish(Promise.all(all.map((pod) => pod.join(['web']))))
+      for (const [turn, ip] of ips(2, 4).entries()) {
+        await world.finish((all[turn] as Pod).leave())
+        addresses[turn % 2] = ip
+        world.at(world.now + random.below(1000), () => world.dns('web', addresses))
+        const pod = world.add(ip, { name: `web-${turn % 2}` })
+        all.push(pod)
+        await world.finish(pod.join(['web']))
+        await world.run(3000)
+      }
+      assert.deepEqual(
+        all.flatMap(({ warnings }) => warnings),
+        [],
+      )
+      await world.finish(Promise.all(all.map((pod) => pod.destroy())))
+    }
+  })
+})
+
+it('a member ignores a message for the member that had its address before, without a warning', async () => {
+  await using world = new World()
+  const [sender, former] = (await world.deploy('web', ips(1, 2))) as [Pod, Pod]
+  const { name, host } = former.local
+  await world.finish(former.destroy())
+  const next = world.add(host, { name: 'next' })
+  await world.finish(next.join([]))
+  await world.run(10) // until the sender knows that its connection is closed
+  await world.finish(assert.rejects(sender.send(name, 'hello'), /closed the connection immediately/))
+  assert.deepEqual(next.warnings, [])
+  await world.finish(Promise.all([sender.destroy(), next.destroy()]))
+})
