@@ -40,7 +40,7 @@ export async function listen(simulation: Simulation, name: string, ip: string, r
       log.push(`${simulation.now} accepted`)
       return streamLog(simulation, log, 'stream')
     },
-    sendFailed: (to, error, isRemote) => void log.push(`${simulation.now} failed ${to} ${isRemote}: ${error.message}`),
+    sendFailed: (error) => void log.push(`${simulation.now} failed: ${error.message}`),
     failed: (error) => void log.push(`${simulation.now} broken: ${error.message}`),
   })
   return { host, transport, address: new Address(ownIp, 7946), log, accepted }

@@ -57,8 +57,6 @@ describe('explain', () => {
       'no ack to a direct ping within 500 ms; local health score 2 (0 is best)',
       { kind: 'no-ack', timeoutMs: 500, health: 2 },
     ],
-    ['the network reported it as unreachable', { kind: 'unreachable' }],
-    ["this machine couldn't send the ping", { kind: 'send-failed' }],
     [
       'retried the ping indirectly through m3, m4, m5 and over TCP',
       { kind: 'indirect-ping-sent', helpers: ['m3', 'm4', 'm5'], overTcp: true },

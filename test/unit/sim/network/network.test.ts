@@ -49,20 +49,20 @@ describe('sim/network packets', () => {
     assert.deepEqual(simulation.network.traffic.dropped['no-host'], { packets: 1, bytes: 2 })
   })
 
-  it('packets to a closed port cause an ICMP error if refusesPackets is set', async () => {
-    const { simulation, a, b } = await pair({ refusesPackets: true })
-    a.transport.send(utf8('x'), new Address(b.address.ip, 99))
+  it('packets to a closed port cause an ICMP error if the sender waits for one', async () => {
+    const { simulation, a, b } = await pair()
+    a.transport.send(utf8('x'), new Address(b.address.ip, 99), () => a.log.push(`${simulation.now} refused`))
     await simulation.run(100)
-    assert.deepEqual(a.log, ['20 failed 10.0.0.2:99 true: 10.0.0.2:99 refused a packet'])
+    assert.deepEqual(a.log, ['20 refused'])
     assert.deepEqual([simulation.network.traffic.effects.refused, b.host.machine.traffic.effects.refused], [1, 0])
   })
 
-  it('packets that are too long for UDP fail later, as a local error', async () => {
+  it('packets that are too long for UDP fail later', async () => {
     const { simulation, a, b } = await pair()
     a.transport.send(new Uint8Array(65_508), b.address)
     assert.deepEqual(a.log, [])
     await simulation.run(100)
-    assert.deepEqual(a.log, ['0 failed 10.0.0.2:7946 false: a packet of 65508 bytes is too large for UDP'])
+    assert.deepEqual(a.log, ['0 failed: a packet of 65508 bytes is too large for UDP'])
     assert.equal(simulation.network.traffic.sent.packets, 0)
   })
 
