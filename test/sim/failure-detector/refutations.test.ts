@@ -1,8 +1,11 @@
-// One member has missed a refutation that is no longer broadcast, and there are no push/pulls. If it suspects the same
-// member again, that member sends it the refutation directly, and is not declared dead.
+// Refutations in rare cases. In the first, one member has missed a refutation that is no longer broadcast, and there are
+// no push/pulls. If it suspects the same member again, that member sends it the refutation directly, and is not
+// declared dead.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
+import { INCARNATION_CEILING, MAX_INCARNATION } from '../../../src/swim/validation.ts'
+import { Attacker, addressOf } from '../support/attacker.ts'
 import { forEachSeed } from '../support/seeds.ts'
 
 const SUSPECT = 'm-2'
@@ -54,6 +57,33 @@ describe('a refutation that one member has missed', () => {
         await cluster.run(60_000)
         assert.deepEqual(declaredDeadBy(cluster), [])
         assert.equal(cluster.member(SUSPECT).local.incarnation, incarnation, 'there was no other refutation')
+      })
+    })
+  }
+})
+
+describe('a forged alive message with the highest incarnations', () => {
+  for (const incarnation of [INCARNATION_CEILING - 1, INCARNATION_CEILING, MAX_INCARNATION]) {
+    const test = `doesn't exclude a member for ever: ${incarnation}`
+    it(test, async () => {
+      await forEachSeed({ file: import.meta.url, test, checked: 0 }, 1, {}, async (cluster) => {
+        await cluster.start(4)
+        await cluster.settle()
+        const attacker = await Attacker.start(cluster)
+        const [observer, to] = [cluster.member(OBSERVER), addressOf(cluster, OBSERVER)]
+        attacker.send([attacker.alive(SUSPECT, { addr: addressOf(cluster, SUSPECT).ip, incarnation })], to)
+        await cluster.until(() => (observer.member(SUSPECT)?.incarnation ?? 0) >= incarnation)
+        await cluster.start(['late'])
+        await cluster.run(40_000)
+        const listed = observer.member(SUSPECT)?.incarnation ?? 0
+        attacker.send([{ type: 'suspect', node: SUSPECT, incarnation: listed, from: 'm-9' }], to)
+        await cluster.run(incarnation < INCARNATION_CEILING ? 20_000 : 200_000)
+        await cluster.finish(cluster.member(SUSPECT).setTags({ role: 'changed' }))
+        await cluster.run(40_000)
+        for (const name of cluster.names) {
+          const { state, tags } = cluster.member(name).member(SUSPECT) ?? {}
+          assert.deepEqual([state, tags?.role], ['alive', 'changed'], name)
+        }
       })
     })
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { WireState } from '../../../../src/wire/types.ts'
-import { alive, at, Bench, bench, dead, left, Mesh, metaOf, ping, pushPull, row, suspect } from '../support.ts'
+import { alive, at, Bench, bench, dead, left, metaOf, ping, pushPull, row, suspect } from '../support.ts'
 
 describe('serf-behaviour §4 hardening: a member that does not know that it is suspect, dead or left', () => {
   it('gets a suspect message when it sends a stale alive message', () => {
@@ -68,16 +68,13 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
   })
 
   it('a member that was dead at incarnation 100 and restarts at 1 rejoins without a push/pull', () => {
-    const mesh = new Mesh()
-    const peer = mesh.add('m2', { pushPullIntervalMs: 0 })
-    peer.receive(alive('m1', 100))
+    const [peer, restarted] = [bench(), new Bench({ name: 'm2' })]
+    peer.receive(alive('m2', 100), dead('m2', 100))
     peer.drain()
-    peer.receive(dead('m1', 100))
-    const restarted = mesh.add('m1', { pushPullIntervalMs: 0 })
-    restarted.receive(alive('m2', 1))
-    mesh.run(3000)
-    assert.equal(peer.status('m1'), 'alive')
-    assert.ok((peer.incarnation('m1') as number) > 100)
+    peer.receive(...restarted.takeBroadcasts())
+    restarted.receive(...peer.packets().flatMap(({ messages }) => messages))
+    peer.receive(...restarted.takeBroadcasts())
+    assert.deepEqual([peer.status('m2'), peer.incarnation('m2')], ['alive', 101])
   })
 })
 
@@ -180,20 +177,5 @@ describe('a member that has missed a refutation of this member', () => {
     made.drain()
     made.receiveFrom(at(3), suspect('m1', 1, 'm3'), dead('m1', 1, 'm3'))
     assert.deepEqual(made.packets(), [])
-  })
-
-  it('accepts the refutation that follows its next ping', () => {
-    const mesh = new Mesh()
-    const quiet = { pushPullIntervalMs: 0, gossipIntervalMs: 0 }
-    const [suspected, other] = [mesh.add('m1', quiet), mesh.add('m2', quiet)]
-    mesh.join('m2', 'm1')
-    mesh.run(5000)
-    for (const made of [suspected, other]) made.drain()
-    suspected.receive(suspect('m1', suspected.incarnation('m1') as number))
-    suspected.drain()
-    other.receive(suspect('m1', other.incarnation('m1') as number))
-    assert.equal(other.status('m1'), 'suspect')
-    mesh.run(7500)
-    assert.deepEqual([other.status('m1'), other.incarnation('m1')], ['alive', suspected.incarnation('m1')])
   })
 })
