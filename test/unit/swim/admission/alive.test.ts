@@ -14,7 +14,7 @@ describe('serf-behaviour §4.1: alive messages', () => {
       [3, 2, 2, 2, 5, 5],
     ]) {
       const made = bench()
-      made.receive(alive('m6', 1, { vsn: Uint8Array.from(vsn) }), alive('m2', 9, { vsn: Uint8Array.from(vsn) }))
+      made.learn(alive('m6', 1, { vsn: Uint8Array.from(vsn) }), alive('m2', 9, { vsn: Uint8Array.from(vsn) }))
       assert.equal(made.swim.members.get('m6'), undefined)
       assert.equal(made.incarnation('m2'), 1)
       assert.deepEqual(made.delegate.codes(), ['member-rejected', 'member-rejected'])
@@ -30,16 +30,17 @@ describe('serf-behaviour §4.1: alive messages', () => {
       alive('m6', 1, { meta: new Uint8Array(513) }),
     ]
     for (const message of invalid) made.swim.receivePacket([{ message, bytes: NO_BYTES }], at(9))
+    made.ackNewcomers()
     assert.equal(made.swim.members.size, 5)
     assert.deepEqual(made.delegate.codes(), new Array(invalid.length).fill('message-invalid'))
-    made.receive(alive('m6', 1, { meta: new Uint8Array(512) }))
+    made.learn(alive('m6', 1, { meta: new Uint8Array(512) }))
     assert.equal(made.status('m6'), 'alive')
   })
 
   it('an alive message that does not fit into a packet is rejected', () => {
     const made = bench()
     const node = 'n'.repeat(1400)
-    made.receive({ ...alive('m6', 1), node })
+    made.learn({ ...alive('m6', 1), node })
     assert.equal(made.swim.members.get(node), undefined)
     assert.deepEqual(made.delegate.codes(), ['message-invalid'])
   })
@@ -47,18 +48,19 @@ describe('serf-behaviour §4.1: alive messages', () => {
   it('a name of 513 characters is rejected, in a packet and in a push/pull; 512 characters are accepted', () => {
     const [longest, longer] = ['n'.repeat(512), 'n'.repeat(513)]
     const made = bench()
-    made.receive({ ...alive('m6', 1), node: longer })
+    made.learn({ ...alive('m6', 1), node: longer })
     made.swim.receiveRequest(1, pushPull([{ ...row('m6', WireState.alive, 1), name: longer }]), at(9))
+    made.ackNewcomers()
     assert.deepEqual([made.swim.members.get(longer), made.swim.members.size, made.swim.queued], [undefined, 5, 0])
     assert.deepEqual(made.delegate.codes(), ['message-invalid', 'message-invalid'])
-    made.receive({ ...alive('m6', 1), node: longest })
+    made.learn({ ...alive('m6', 1), node: longest })
     assert.equal(made.status(longest), 'alive')
     assert.deepEqual(made.takeBroadcasts(), [{ ...alive('m6', 1), node: longest }])
   })
 
   it('port 0 stands for the port of this member, and causes no name conflict', () => {
     const made = bench()
-    made.receive(alive('m6', 1, { port: 0 }), alive('m2', 2, { port: 0 }))
+    made.learn(alive('m6', 1, { port: 0 }), alive('m2', 2, { port: 0 }))
     assert.equal(made.swim.members.get('m6')?.address.key, '10.0.0.6:7946')
     assert.equal(made.incarnation('m2'), 2)
     assert.deepEqual(made.delegate.take(), ['joined m6'])
@@ -85,6 +87,7 @@ describe('serf-behaviour §4.1: alive messages', () => {
     const packet = encodeSwimMessage(alive('m6', 1, { meta: metaOf('abc') })).slice()
     made.swim.receivePacket([{ message: decodePacketMessage(packet), bytes: packet }], at(9))
     packet.fill(0xff)
+    made.ackNewcomers()
     const member = made.swim.members.get('m6')
     assert.deepEqual([member?.meta, member?.address.ip, member?.vsn], [metaOf('abc'), at(6).ip, VERSIONS])
   })
@@ -142,7 +145,7 @@ describe('serf-behaviour §4.1: names and addresses', () => {
     const made = bench()
     made.receive(alive('m2', 9), left('m2', 9))
     made.drain()
-    made.receive(elsewhere(1))
+    made.learn(elsewhere(1))
     assert.equal(made.status('m2'), 'left', 'its old address is pinged first')
     made.advanceTo(800)
     const member = made.swim.members.get('m2')

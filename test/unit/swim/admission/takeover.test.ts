@@ -17,6 +17,14 @@ function quietBench(last = 5, setup: Parameters<typeof bench>[1] = {}): Bench {
   return bench(last, { probeIntervalMs: 60_000, ...setup })
 }
 
+/** Receives alive messages about new processes, which ack. Keeps the pings to the name owner. */
+function claim(made: Bench, ...messages: Alive[]): void {
+  for (const message of messages) {
+    made.receive(message)
+    made.ackNewcomers()
+  }
+}
+
 /** Returns the sequence number and the targets of the pings since the last call. Indirect pings are left out. */
 function pingsOf(made: Bench): { seqNo: number; to: string }[] {
   return made.packets().flatMap(({ to, messages: [first, ...others] }) => {
@@ -30,14 +38,15 @@ describe('an alive message with another address', () => {
   it('moves the name if the name owner acks none of five pings, even if it is considered alive', () => {
     for (const status of ['alive', 'dead']) {
       const made = quietBench()
-      if (status === 'dead') made.receive(dead('m2', 1))
+      if (status === 'dead') made.learn(dead('m2', 1))
       made.drain()
-      made.receive(elsewhere(1))
-      made.advanceTo(END_MS - 1)
+      claim(made, elsewhere(1))
+      const endsAt = made.now + END_MS
+      made.advanceTo(endsAt - 1)
       const targets = pingsOf(made).map(({ to }) => to)
       assert.deepEqual(targets, new Array(5).fill('10.0.0.2:7946'))
       assert.deepEqual(made.delegate.take(), [])
-      made.advanceTo(END_MS)
+      made.advanceTo(endsAt)
       assert.equal(made.swim.members.get('m2')?.address.key, '10.0.0.77:7946')
       assert.deepEqual(made.delegate.take(), status === 'alive' ? ['dead m2', 'joined m2'] : ['joined m2'])
       assert.deepEqual(made.takeBroadcasts(), [elsewhere(1)], 'the dead message is not broadcast')
@@ -46,30 +55,30 @@ describe('an alive message with another address', () => {
 
   it('is a name conflict if the name owner acks, and the same message causes no further ping for ten seconds', () => {
     const made = quietBench()
-    made.receive(elsewhere(50))
+    claim(made, elsewhere(50))
     made.advanceTo(1000)
     made.ack(pingsOf(made)[0]?.seqNo ?? 0)
     assert.deepEqual(made.delegate.take(), ['conflict m2 10.0.0.77:7946'])
     made.advanceTo(10_999)
-    made.receive(elsewhere(50))
+    claim(made, elsewhere(50))
     assert.deepEqual([made.packets(), made.incarnation('m2'), made.swim.queued], [[], 1, 0])
     made.advanceTo(11_000)
-    made.receive(elsewhere(50))
+    claim(made, elsewhere(50))
     assert.equal(pingsOf(made).length, 1)
   })
 
   it('moves the name again at once if the new process has been killed too', () => {
     const made = quietBench()
-    made.receive(elsewhere(2))
+    claim(made, elsewhere(2))
     made.advanceTo(END_MS)
-    made.receive(elsewhere(3, { addr: at(78).ip }), elsewhere(1, { addr: at(79).ip }))
+    claim(made, elsewhere(3, { addr: at(78).ip }), elsewhere(1, { addr: at(79).ip }))
     made.advanceTo(2 * END_MS)
     assert.equal(made.swim.members.get('m2')?.address.key, '10.0.0.78:7946')
   })
 
   it('is a name conflict if the name owner acks only over TCP', () => {
     const made = quietBench()
-    made.receive(elsewhere(2))
+    claim(made, elsewhere(2))
     made.advanceTo(300)
     const request = made.effects().find((effect) => effect.kind === 'request')
     assert.ok(request?.kind === 'request' && request.to.key === '10.0.0.2:7946')
@@ -82,25 +91,26 @@ describe('an alive message with another address', () => {
 
   it('the message with the highest incarnation counts', () => {
     const made = quietBench()
-    made.receive(elsewhere(1))
+    claim(made, elsewhere(1))
     made.advanceTo(500)
-    made.receive(elsewhere(7, { meta: metaOf('new') }), elsewhere(6))
+    claim(made, elsewhere(7, { meta: metaOf('new') }), elsewhere(6))
     made.advanceTo(END_MS)
     assert.deepEqual([made.incarnation('m2'), made.swim.members.get('m2')?.meta], [7, metaOf('new')])
   })
 
   it('messages about the old process do not affect the new one', () => {
     const made = quietBench()
-    made.receive(suspect('m2', 1), elsewhere(2))
+    made.receive(suspect('m2', 1))
+    claim(made, elsewhere(2))
     made.advanceTo(END_MS)
-    made.receive(suspect('m2', 1), dead('m2', 1))
+    made.learn(suspect('m2', 1), dead('m2', 1))
     assert.deepEqual(made.delegate.take(), ['suspected m2', 'dead m2', 'joined m2'])
     assert.equal(made.status('m2'), 'alive')
   })
 
   it('a local pause extends the wait for an ack', () => {
     const made = quietBench()
-    made.receive(elsewhere(2))
+    claim(made, elsewhere(2))
     made.advanceTo(1500)
     made.now = 3500
     made.swim.onLocalPause(BUSY_MS + 2000)
@@ -113,7 +123,7 @@ describe('an alive message with another address', () => {
   it('invented messages cause pings to a limited number of members', () => {
     const made = quietBench(MAX_TAKEOVERS + 10)
     for (let number = 2; number <= MAX_TAKEOVERS + 10; number++) {
-      for (const port of [1, 2]) made.receive(alive(`m${number}`, 9, { port }))
+      for (const port of [1, 2]) claim(made, alive(`m${number}`, 9, { port }))
     }
     assert.equal(made.packets().length, MAX_TAKEOVERS)
   })

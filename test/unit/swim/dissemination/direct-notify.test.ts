@@ -8,7 +8,7 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
   it('gets a suspect message when it sends a stale alive message', () => {
     for (const message of [suspect('m2', 5), dead('m2', 5), left('m2', 5)]) {
       const made = bench()
-      made.receive(alive('m2', 5), message)
+      made.learn(alive('m2', 5), message)
       made.drain()
       made.receive(alive('m2', 1))
       const [sent, ...others] = made.packets()
@@ -21,17 +21,17 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
 
   it('is notified at most once per probe interval, and not while it is alive', () => {
     const made = bench()
-    made.receive(dead('m2', 5), dead('m3', 5))
+    made.learn(dead('m2', 5), dead('m3', 5))
     made.drain()
     made.receive(alive('m2', 1), alive('m2', 1), alive('m3', 1), alive('m4', 1))
     assert.deepEqual(
       made.packets().map(({ to }) => to.key),
       ['10.0.0.2:7946', '10.0.0.3:7946'],
     )
-    made.now = 999
+    made.now += 999
     made.receive(alive('m2', 1))
     assert.deepEqual(made.packets(), [])
-    made.now = 1000
+    made.now += 1
     made.receive(alive('m2', 1))
     assert.equal(made.packets().length, 1)
   })
@@ -39,7 +39,7 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
   it('at most 64 members are notified per probe interval, the others later', () => {
     const made = new Bench({ probeIntervalMs: 1000 })
     const names = Array.from({ length: 200 }, (_, index) => `m${index + 2}`)
-    for (const name of names) made.receive(alive(name, 5), left(name, 5))
+    for (const name of names) made.learn(alive(name, 5), left(name, 5))
     made.outbox.take()
     const receiveStale = (): void =>
       made.swim.receiveRequest(1, pushPull(names.map((name) => row(name, WireState.alive, 1))), at(2))
@@ -60,7 +60,7 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
         const member = made.swim.members.get(name)
         if (!addresses.includes(member?.address.key ?? '') || refuted.has(name)) continue
         refuted.add(name)
-        made.receive(alive(name, 6))
+        made.learn(alive(name, 6))
       }
       made.outbox.take()
     }
@@ -69,11 +69,11 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
 
   it('a member that was dead at incarnation 100 and restarts at 1 rejoins without a push/pull', () => {
     const [peer, restarted] = [bench(), new Bench({ name: 'm2' })]
-    peer.receive(alive('m2', 100), dead('m2', 100))
+    peer.learn(alive('m2', 100), dead('m2', 100))
     peer.drain()
     peer.receive(...restarted.takeBroadcasts())
     restarted.receive(...peer.packets().flatMap(({ messages }) => messages))
-    peer.receive(...restarted.takeBroadcasts())
+    peer.learn(...restarted.takeBroadcasts())
     assert.deepEqual([peer.status('m2'), peer.incarnation('m2')], ['alive', 101])
   })
 })
@@ -90,19 +90,17 @@ describe('a member that has missed a refutation of this member', () => {
 
   it('gets the same refutation again, when it sends a stale suspect or dead message', () => {
     for (const message of [suspect('m1', 1, 'm3'), dead('m1', 1, 'm3')]) {
-      for (const confirmDead of [true, false]) {
-        const made = bench(5, { confirmDead, meta: metaOf('tags') })
-        made.receive(suspect('m1', 1))
-        made.drain()
-        const health = made.swim.health
-        made.receiveFrom(at(3), message)
-        const [sent, ...others] = made.packets()
-        assert.deepEqual(others, [])
-        assert.deepEqual(sent?.messages, [alive('m1', 2, { meta: metaOf('tags') })])
-        assert.deepEqual([sent?.to.key, sent?.crc], [at(3).key, true])
-        assert.deepEqual([made.incarnation('m1'), made.swim.queued, made.swim.health], [2, 0, health])
-        assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
-      }
+      const made = bench(5, { meta: metaOf('tags') })
+      made.receive(suspect('m1', 1))
+      made.drain()
+      const health = made.swim.health
+      made.receiveFrom(at(3), message)
+      const [sent, ...others] = made.packets()
+      assert.deepEqual(others, [])
+      assert.deepEqual(sent?.messages, [alive('m1', 2, { meta: metaOf('tags') })])
+      assert.deepEqual([sent?.to.key, sent?.crc], [at(3).key, true])
+      assert.deepEqual([made.incarnation('m1'), made.swim.queued, made.swim.health], [2, 0, health])
+      assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
     }
   })
 

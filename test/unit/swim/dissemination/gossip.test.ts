@@ -100,10 +100,10 @@ describe('serf-behaviour §7: a round of gossip', () => {
 
   it('goes to suspect, dead and left members', () => {
     const made = bench(4)
-    made.receive(suspect('m2', 1), dead('m3', 1), left('m4', 1))
+    made.learn(suspect('m2', 1), dead('m3', 1), left('m4', 1))
     const hosts = new Set<string>()
     for (let rounds = 0; rounds < 30; rounds++) {
-      made.receive(alive('m9', rounds + 2), left('m9', rounds + 2))
+      made.learn(alive('m9', rounds + 2), left('m9', rounds + 2))
       for (const host of round(made)) hosts.add(host)
     }
     assert.deepEqual([...hosts].sort(), ['10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.9'])
@@ -112,12 +112,11 @@ describe('serf-behaviour §7: a round of gossip', () => {
   it('pings dead and left members for exactly gossipToTheDeadMs', () => {
     const made = bench(2, { gossipToTheDeadMs: 1000 })
     const first = made.swim.nextDeadline() as number
-    made.now = first
-    made.swim.advance(first)
-    made.receive(dead('m2', 1))
+    made.now = first - 50 // so that m2 is dead at the time of a round
+    made.learn(dead('m2', 1))
     made.advanceTo(first + 999)
     made.drain()
-    made.receive(alive('m3', 1), left('m3', 1))
+    made.learn(alive('m3', 1), left('m3', 1))
     made.advanceTo(first + 1000)
     assert.deepEqual(
       made
@@ -126,7 +125,7 @@ describe('serf-behaviour §7: a round of gossip', () => {
         .sort(),
       ['10.0.0.2', '10.0.0.3'],
     )
-    made.receive(alive('m3', 2), left('m3', 2))
+    made.learn(alive('m3', 2), left('m3', 2))
     made.advanceTo(first + 1200)
     assert.deepEqual(
       made.packets().map(({ to }) => to.host),
@@ -136,7 +135,7 @@ describe('serf-behaviour §7: a round of gossip', () => {
 
   it('sending to a dead member does not count towards the retransmit limit while another member is present', () => {
     const made = bench(4, { gossipFanout: 1 })
-    made.receive(dead('m3', 1), dead('m4', 1))
+    made.learn(dead('m3', 1), dead('m4', 1))
     const sent = { present: 0, dead: 0 }
     while (made.swim.queued > 0) for (const host of round(made)) sent[host === '10.0.0.2' ? 'present' : 'dead']++
     // 4 * ceil(log10(5)) transmissions. Both dead messages are in one packet.
@@ -146,7 +145,7 @@ describe('serf-behaviour §7: a round of gossip', () => {
 
   it('sending to a dead member counts if no other member is present', () => {
     const made = bench(3, { gossipFanout: 1 })
-    made.receive(dead('m2', 1), dead('m3', 1))
+    made.learn(dead('m2', 1), dead('m3', 1))
     const rounds = Array.from({ length: 10 }, () => round(made).length)
     assert.equal(rounds.filter((sent) => sent > 0).length, 4)
     assert.equal(made.swim.queued, 0)
@@ -154,7 +153,7 @@ describe('serf-behaviour §7: a round of gossip', () => {
 
   it('D-84: dead and left members receive a ping and a suspect message, and no broadcasts', () => {
     const made = bench(2, { gossipFanout: 5, probeIntervalMs: 60_000 })
-    made.receive(alive('m3', 1), dead('m3', 1), alive('m4', 1), left('m4', 1))
+    made.learn(alive('m3', 1), dead('m3', 1), alive('m4', 1), left('m4', 1))
     made.step()
     const lost = made.packets().filter(({ to }) => to.host !== '10.0.0.2')
     assert.deepEqual(
@@ -192,15 +191,15 @@ describe('serf-behaviour §7: a round of gossip', () => {
   it('D-86: the time to transmit many broadcasts is longer while a Serf agent is present', () => {
     const made = bench(4)
     const fast = made.swim.transmitMs(100)
-    made.receive(alive('m4', 2, { vsn: AGENT_VERSIONS }))
+    made.learn(alive('m4', 2, { vsn: AGENT_VERSIONS }))
     const slow = made.swim.transmitMs(100)
-    made.receive(dead('m4', 2))
+    made.learn(dead('m4', 2))
     assert.deepEqual([slow / fast, made.swim.transmitMs(100)], [16, fast])
   })
 
   it('gossipIntervalMs: 0 turns gossip off', () => {
     const made = new Bench({ gossipIntervalMs: 0, probeIntervalMs: DAY_MS })
-    made.receive(alive('m2', 1))
+    made.learn(alive('m2', 1))
     made.advanceTo(60_000)
     assert.deepEqual(made.effects(), [])
   })
@@ -219,9 +218,10 @@ describe('serf-behaviour §8: packets', () => {
         const made = new Bench({ maxPacketBytes, packetOverheadBytes, gossipIntervalMs: 200 })
         for (const length of [40, 3]) made.userQueue.push(new Uint8Array(length).fill(8))
         metas.forEach((length, at) => {
-          made.receive(alive(`m${at + 2}`, 1, { meta: new Uint8Array(length) }))
+          made.learn(alive(`m${at + 2}`, 1, { meta: new Uint8Array(length) }))
         })
-        made.receive(suspect('m2', 1), dead('m3', 1), ping('m1', 1, source('m2')))
+        made.learn(dead('m3', 1))
+        made.receive(suspect('m2', 1), ping('m1', 1, source('m2')))
         made.advanceTo(3000)
         const packets = made.packets()
         assert.ok(packets.length > 1)
@@ -237,7 +237,7 @@ describe('serf-behaviour §8: packets', () => {
 
   it('are filled until no further broadcast fits', () => {
     const made = new Bench({ gossipIntervalMs: 200 })
-    for (let number = 2; number <= 60; number++) made.receive(alive(`m${number}`, 1, { meta: new Uint8Array(100) }))
+    for (let number = 2; number <= 60; number++) made.learn(alive(`m${number}`, 1, { meta: new Uint8Array(100) }))
     made.step()
     const [sent] = made.packets()
     const security: WireSecurity = { label: NO_BYTES, keyring: undefined, cipher: testCipher }
@@ -247,7 +247,7 @@ describe('serf-behaviour §8: packets', () => {
 
   it('none has more than 127 parts, those of the layer above included', () => {
     const made = new Bench({ maxPacketBytes: 65_507, gossipIntervalMs: 200 })
-    for (let number = 2; number <= 121; number++) made.receive(alive(`m${number}`, 1))
+    for (let number = 2; number <= 121; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 300; count++) made.userQueue.push(Uint8Array.of(8))
     made.step()
     assert.equal(Math.max(...made.packets().map(({ parts }) => parts.length)), 127)
@@ -280,7 +280,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
   /** m1, with more member messages than many packets hold. It does not probe. */
   function flooded(): Bench {
     const made = new Bench({ gossipIntervalMs: 200, gossipFanout: 1, probeIntervalMs: DAY_MS })
-    for (let number = 2; number <= 2000; number++) made.receive(alive(`m${number}`, 1, { meta: new Uint8Array(30) }))
+    for (let number = 2; number <= 2000; number++) made.learn(alive(`m${number}`, 1, { meta: new Uint8Array(30) }))
     made.outbox.take()
     return made
   }
@@ -381,7 +381,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
 
   it('the layer above gets its share of the parts too, if a packet runs out of parts before bytes', () => {
     const made = new Bench({ maxPacketBytes: 65_507, gossipIntervalMs: 200, probeIntervalMs: DAY_MS })
-    for (let number = 2; number <= 400; number++) made.receive(alive(`m${number}`, 1))
+    for (let number = 2; number <= 400; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 300; count++) queueUser(made, 10)
     const parts = made.swim.takeBroadcasts()
     assert.equal(parts.length, 127)
@@ -390,7 +390,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
 
   it('each member message is still transmitted as often as the retransmit limit says', () => {
     const made = new Bench({ gossipIntervalMs: 200, gossipFanout: 1, probeIntervalMs: DAY_MS })
-    for (let number = 2; number <= 60; number++) made.receive(alive(`m${number}`, 1))
+    for (let number = 2; number <= 60; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 100; count++) queueUser(made, 100)
     const counts = new Map<string, number>()
     while (made.swim.queued > 0) {
@@ -492,7 +492,7 @@ describe('which acks, nacks and pings carry broadcasts (D-26)', () => {
     it(`${kind} to a dead or left member carries no broadcasts`, () => {
       for (const message of [dead, left]) {
         const made = bench()
-        made.receive(message('m3', 1))
+        made.learn(message('m3', 1))
         request(made, source('m3'))
         assert.equal(made.packets()[0]?.parts.length, 1)
         assert.equal(made.swim.queued, 2)

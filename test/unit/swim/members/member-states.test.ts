@@ -13,9 +13,9 @@ describe('SWIM §4.2: messages about another member', () => {
   function after(status: (typeof statuses)[number], type: keyof typeof messages, step: number): string | undefined {
     const made = bench()
     made.receive(alive('m2', 5))
-    if (status !== 'alive') made.receive({ ...messages[status], incarnation: 5 })
+    if (status !== 'alive') made.learn({ ...messages[status], incarnation: 5 })
     assert.equal(made.status('m2'), status)
-    made.receive({ ...messages[type], incarnation: 5 + step })
+    made.learn({ ...messages[type], incarnation: 5 + step })
     return made.status('m2')
   }
 
@@ -70,7 +70,7 @@ describe('SWIM §4.2: messages about another member', () => {
 
   it('a dead message from the member itself means that it has left', () => {
     const made = bench()
-    made.receive(dead('m2', 1, 'm2'), dead('m3', 1, 'm2'))
+    made.learn(dead('m2', 1, 'm2'), dead('m3', 1, 'm2'))
     assert.equal(made.status('m2'), 'left')
     assert.equal(made.status('m3'), 'dead')
     assert.deepEqual(made.delegate.take(), ['left m2', 'dead m3'])
@@ -78,25 +78,25 @@ describe('SWIM §4.2: messages about another member', () => {
 
   it('a second dead message with incarnation 10 makes an alive message with incarnation 2 stale', () => {
     const made = bench()
-    made.receive(dead('m2', 1))
-    made.receive(dead('m2', 10))
-    made.receive(alive('m2', 2))
+    made.learn(dead('m2', 1))
+    made.learn(dead('m2', 10))
+    made.learn(alive('m2', 2))
     assert.equal(made.status('m2'), 'dead')
-    made.receive(alive('m2', 11))
+    made.learn(alive('m2', 11))
     assert.equal(made.status('m2'), 'alive')
   })
 
   it('a suspect message raises the incarnation of a member that is suspect or dead, but not of one that left', () => {
     const afterLeave = bench()
-    afterLeave.receive(left('m2', 1), suspect('m2', 8), dead('m2', 8))
+    afterLeave.learn(left('m2', 1), suspect('m2', 8), dead('m2', 8))
     assert.equal(afterLeave.incarnation('m2'), 1)
     for (const first of [suspect('m2', 1), dead('m2', 1)]) {
       const made = bench()
-      made.receive(first, suspect('m2', 8))
+      made.learn(first, suspect('m2', 8))
       assert.equal(made.incarnation('m2'), 8)
-      made.receive(alive('m2', 8))
+      made.learn(alive('m2', 8))
       assert.notEqual(made.status('m2'), 'alive')
-      made.receive(alive('m2', 9))
+      made.learn(alive('m2', 9))
       assert.equal(made.status('m2'), 'alive')
     }
   })
@@ -105,11 +105,11 @@ describe('SWIM §4.2: messages about another member', () => {
     const messages = [alive('m6', 1), alive('m2', 2), suspect('m3', 1), dead('m4', 1), left('m5', 1)]
     for (const message of messages) {
       const made = bench()
-      made.receive(message)
+      made.learn(message)
       assert.equal(made.swim.queued, 1, message.type)
       assert.deepEqual(made.takeBroadcasts(), [message])
       made.drain()
-      made.receive(message)
+      made.learn(message)
       assert.equal(made.swim.queued, 0, `${message.type} again`)
     }
   })
@@ -167,10 +167,11 @@ describe('properties of random message sequences', () => {
         for (const { message, waitMs } of steps) {
           made.advanceTo(made.now + waitMs)
           const before = { ...made.swim.members.get(message.node)! }
-          made.receive(message)
+          const isOwnerPinged = made.swim.state.takeovers.has(message.node)
+          made.learn(message)
           const after = made.swim.members.get(message.node)!
           const isTakenOver = after.address.key !== before.address.key
-          if (isTakenOver) assert.ok(before.status === 'left' || before.status === 'dead')
+          if (isTakenOver) assert.ok(isOwnerPinged, 'a name moves only after pings to its owner')
           else assert.ok(after.incarnation >= before.incarnation)
           if (before.status === 'dead' && after.status === 'alive' && !isTakenOver) {
             assert.ok(after.incarnation > before.incarnation, 'no return from dead at the same incarnation')
@@ -188,7 +189,7 @@ describe('properties of random message sequences', () => {
         const made = new Bench()
         for (const { message, waitMs } of steps) {
           made.advanceTo(made.now + waitMs)
-          made.receive(message)
+          made.learn(message)
         }
         const isPresent = new Map<string, boolean>()
         const isSuspect = new Map<string, boolean>()

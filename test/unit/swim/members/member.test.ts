@@ -118,7 +118,7 @@ describe('serf-behaviour §4.7: reaping', () => {
       made.know(2)
       made.now = 3000
       made.swim.advance(3000)
-      made.receive(message('m2', 1))
+      made.learn(message('m2', 1))
       const phase = (made.swim.nextDeadline() as number) % 1000
       made.advanceTo(7000 + phase)
       assert.notEqual(made.swim.members.get('m2'), undefined)
@@ -131,11 +131,11 @@ describe('serf-behaviour §4.7: reaping', () => {
 
   it('the queued broadcast about a reaped member is removed, so that it is not sent after a rejoin', () => {
     const made = new Bench()
-    made.receive(alive('m2', 1), left('m2', 1))
+    made.learn(alive('m2', 1), left('m2', 1))
     assert.equal(made.swim.queued, 2, 'the announcement of m1 and the leave message of m2, without a receiver')
     made.advanceTo(40_000)
     assert.equal(made.swim.members.get('m2'), undefined)
-    made.receive(alive('m2', 1))
+    made.learn(alive('m2', 1))
     assert.deepEqual(
       made.takeBroadcasts().map(({ type }) => type),
       ['alive', 'alive'],
@@ -146,7 +146,7 @@ describe('serf-behaviour §4.7: reaping', () => {
     const made = new Bench({ gossipToTheDeadMs: 0 })
     made.know(2)
     made.swim.leave(made.done(1))
-    made.receive(dead('m2', 1))
+    made.learn(dead('m2', 1))
     made.advanceTo(20_000)
     assert.equal(made.swim.members.size, 1)
     assert.equal(made.status('m1'), 'left')

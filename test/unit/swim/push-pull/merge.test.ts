@@ -25,6 +25,7 @@ describe('stale records', () => {
     const far = at(77).ip
     made.now = 100
     receive(made, [row('m2', WireState.alive, 1), row('m3', WireState.alive, 1, { addr: far })])
+    made.ackNewcomers()
     assert.deepEqual(
       made.packets().map(({ to }) => to.key),
       [at(2).key, at(3).key],

@@ -70,7 +70,7 @@ describe('serf-behaviour §4.5: refutation', () => {
     assert.deepEqual(idle.takeBroadcasts(), [alive('m1', 2, { addr: mapped(at(1).ip) })])
 
     const waiting = new Bench()
-    waiting.receive(alive('m1', 1, { addr: mapped(at(1).ip) }), alive('m2', 1))
+    waiting.learn(alive('m1', 1, { addr: mapped(at(1).ip) }), alive('m2', 1))
     const [own] = waiting.takeBroadcasts().filter((message) => message.type === 'alive' && message.node === 'm1')
     assert.deepEqual(own, alive('m1', 1, { addr: mapped(at(1).ip) }))
     assert.deepEqual(waiting.delegate.take(), ['joined m2'])
@@ -135,7 +135,7 @@ describe('serf-behaviour §4.5: refutation', () => {
   it('other members accept the refutation of the highest incarnation that can be refuted', () => {
     const suspected = bench()
     const other = new Bench({ name: 'm2' })
-    other.receive(alive('m1', 1))
+    other.learn(alive('m1', 1))
     other.know(3)
     for (const incarnation of [7, CEILING - 1]) {
       for (const made of [suspected, other]) made.receive(suspect('m1', incarnation))
@@ -195,10 +195,10 @@ describe('serf-behaviour §4.7: restarts', () => {
       [left('m2', 4), WireState.left],
     ] as const) {
       const [peer, restarted] = [bench(), bench(5, { name: 'm2' })]
-      peer.receive(alive('m2', 4), message)
+      peer.learn(alive('m2', 4), message)
       peer.drain()
       restarted.swim.receiveRequest(1, pushPull([row('m2', state, 4)]), at(1))
-      peer.receive(...restarted.takeBroadcasts())
+      peer.learn(...restarted.takeBroadcasts())
       assert.deepEqual([peer.incarnation('m2'), peer.delegate.take()], [5, ['joined m2']])
     }
   })
@@ -214,7 +214,7 @@ describe('messages of this member about itself', () => {
       const made = bench()
       send(made)
       made.takeBroadcasts()
-      made.receive(alive('m6', 1))
+      made.learn(alive('m6', 1))
       const [first] = made.takeBroadcasts(1)
       assert.ok(first !== undefined && 'node' in first)
       assert.equal(first.node, 'm1', 'although it has been transmitted once and the other has not')
