@@ -26,7 +26,7 @@ const DAY_MS = 86_400_000
 
 /** A bench that only gossips. Its first round is 200 to 400 ms after the start. */
 function bench(last: number, setup: BenchSetup = {}): Bench {
-  const made = new Bench({ gossipIntervalMs: 200, probeIntervalMs: DAY_MS, probeTimeoutMs: 500, ...setup })
+  const made = new Bench({ probeIntervalMs: DAY_MS, pushPullIntervalMs: 0, ...setup })
   made.know(last)
   return made
 }
@@ -198,7 +198,7 @@ describe('serf-behaviour §7: a round of gossip', () => {
   })
 
   it('gossipIntervalMs: 0 turns gossip off', () => {
-    const made = new Bench({ gossipIntervalMs: 0, probeIntervalMs: DAY_MS })
+    const made = new Bench({ gossipIntervalMs: 0, probeIntervalMs: DAY_MS, pushPullIntervalMs: 0 })
     made.learn(alive('m2', 1))
     made.advanceTo(60_000)
     assert.deepEqual(made.effects(), [])
@@ -215,7 +215,7 @@ describe('serf-behaviour §8: packets', () => {
       fc.property(sizes, label, keyring, fc.integer({ min: 1100, max: 1400 }), (metas, name, keys, maxPacketBytes) => {
         const security: WireSecurity = { label: name, keyring: keys, cipher: testCipher }
         const packetOverheadBytes = packetOverhead(security)
-        const made = new Bench({ maxPacketBytes, packetOverheadBytes, gossipIntervalMs: 200 })
+        const made = new Bench({ maxPacketBytes, packetOverheadBytes })
         for (const length of [40, 3]) made.userQueue.push(new Uint8Array(length).fill(8))
         metas.forEach((length, at) => {
           made.learn(alive(`m${at + 2}`, 1, { meta: new Uint8Array(length) }))
@@ -236,7 +236,7 @@ describe('serf-behaviour §8: packets', () => {
   })
 
   it('are filled until no further broadcast fits', () => {
-    const made = new Bench({ gossipIntervalMs: 200 })
+    const made = new Bench()
     for (let number = 2; number <= 60; number++) made.learn(alive(`m${number}`, 1, { meta: new Uint8Array(100) }))
     made.step()
     const [sent] = made.packets()
@@ -246,7 +246,7 @@ describe('serf-behaviour §8: packets', () => {
   })
 
   it('none has more than 127 parts, those of the layer above included', () => {
-    const made = new Bench({ maxPacketBytes: 65_507, gossipIntervalMs: 200 })
+    const made = new Bench({ maxPacketBytes: 65_507 })
     for (let number = 2; number <= 121; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 300; count++) made.userQueue.push(Uint8Array.of(8))
     made.step()
@@ -279,7 +279,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
 
   /** m1, with more member messages than many packets hold. It does not probe. */
   function flooded(): Bench {
-    const made = new Bench({ gossipIntervalMs: 200, gossipFanout: 1, probeIntervalMs: DAY_MS })
+    const made = new Bench({ gossipFanout: 1, probeIntervalMs: DAY_MS })
     for (let number = 2; number <= 2000; number++) made.learn(alive(`m${number}`, 1, { meta: new Uint8Array(30) }))
     made.outbox.take()
     return made
@@ -380,7 +380,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
   })
 
   it('the layer above gets its share of the parts too, if a packet runs out of parts before bytes', () => {
-    const made = new Bench({ maxPacketBytes: 65_507, gossipIntervalMs: 200, probeIntervalMs: DAY_MS })
+    const made = new Bench({ maxPacketBytes: 65_507, probeIntervalMs: DAY_MS })
     for (let number = 2; number <= 400; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 300; count++) queueUser(made, 10)
     const parts = made.swim.takeBroadcasts()
@@ -389,7 +389,7 @@ describe('serf-behaviour §8.3: the share of each queue (D-56)', () => {
   })
 
   it('each member message is still transmitted as often as the retransmit limit says', () => {
-    const made = new Bench({ gossipIntervalMs: 200, gossipFanout: 1, probeIntervalMs: DAY_MS })
+    const made = new Bench({ gossipFanout: 1, probeIntervalMs: DAY_MS })
     for (let number = 2; number <= 60; number++) made.learn(alive(`m${number}`, 1))
     for (let count = 0; count < 100; count++) queueUser(made, 100)
     const counts = new Map<string, number>()
@@ -409,9 +409,9 @@ describe('which acks, nacks and pings carry broadcasts (D-26)', () => {
   const UNKNOWN = at(50)
   const BROADCASTS = [suspect('m2', 1), { type: 'user' as const, payload: Uint8Array.of(1) }]
 
-  /** m1, which knows m2 to m4 and has one broadcast of each layer queued. It does not probe. */
+  /** m1, which knows m2 to m4 and has one broadcast of each layer queued. It sends nothing on its own. */
   function bench(): Bench {
-    const made = new Bench({ probeIntervalMs: DAY_MS })
+    const made = new Bench({ probeIntervalMs: DAY_MS, gossipIntervalMs: 0, pushPullIntervalMs: 0 })
     made.know(4)
     made.receive(suspect('m2', 1))
     made.userQueue.push(Uint8Array.of(8, 1))

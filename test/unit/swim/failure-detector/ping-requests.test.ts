@@ -8,7 +8,7 @@ const REQUESTER = at(50)
 
 /** m1 after an indirect ping for m3 with sequence number 700, and the sequence number of its own ping to m3. */
 function startRelay(more: Parameters<typeof indirectPing>[2] = {}): { made: Bench; seqNo: number } {
-  const made = new Bench()
+  const made = new Bench({ gossipIntervalMs: 0 })
   made.know(3)
   made.receiveFrom(REQUESTER, indirectPing('m3', 700, more))
   const [sent] = made.packets()

@@ -130,7 +130,7 @@ describe('serf-behaviour §4.7: reaping', () => {
   })
 
   it('the queued broadcast about a reaped member is removed, so that it is not sent after a rejoin', () => {
-    const made = new Bench()
+    const made = new Bench({ gossipIntervalMs: 0 })
     made.learn(alive('m2', 1), left('m2', 1))
     assert.equal(made.swim.queued, 2, 'the announcement of m1 and the leave message of m2, without a receiver')
     made.advanceTo(40_000)
