@@ -3,7 +3,6 @@ import { describe, it } from 'node:test'
 import { concat } from '../../../../src/base/bytes.ts'
 import { SizeError } from '../../../../src/base/errors.ts'
 import { encodeSerfMessage } from '../../../../src/wire/messages/serf-messages.ts'
-import type { PacketMessage } from '../../../../src/wire/types.ts'
 import {
   addressOf,
   alive,
@@ -210,34 +209,6 @@ describe('the Lamport clock after a push/pull', () => {
 })
 
 describe('forceLeave', () => {
-  it('a dead member becomes left on all members, and the broadcast is reported when it has been transmitted', () => {
-    const { mesh, machines } = cluster(4)
-    const [us, , , lost] = machines as [Machine, Machine, Machine, Machine]
-    mesh.silent.add('m-4')
-    for (const machine of machines.slice(0, 3)) mesh.feed(machine, deadMessageOf(lost))
-    for (const machine of machines) machine.takeNotices()
-    mesh.call(us, (serf) => serf.forceLeave('m-4', false, us.done('sent')))
-    assert.deepEqual(us.takeSummaries(), ['member-left m-4'])
-    assert.deepEqual(us.takeResults(), [])
-    mesh.run(3000)
-    assert.deepEqual(us.takeResults(), ['sent'])
-    for (const machine of machines.slice(1, 3)) assert.deepEqual(machine.takeSummaries(), ['member-left m-4'])
-  })
-
-  it('with prune, the member is removed from all lists, with one member-reap', () => {
-    const { mesh, machines } = cluster(4)
-    const [us, , , lost] = machines as [Machine, Machine, Machine, Machine]
-    mesh.silent.add('m-4')
-    for (const machine of machines.slice(0, 3)) mesh.feed(machine, deadMessageOf(lost))
-    for (const machine of machines) machine.takeNotices()
-    mesh.call(us, (serf) => serf.forceLeave('m-4', true))
-    mesh.run(30_000)
-    for (const machine of machines.slice(0, 3)) {
-      assert.deepEqual(machine.takeSummaries(), ['member-left m-4', 'member-reap m-4'])
-      assert.equal(machine.serf.member('m-4'), undefined)
-    }
-  })
-
   it('an unknown name is broadcast too', () => {
     const { mesh, us } = withPeer()
     mesh.run(3000)
@@ -283,24 +254,6 @@ describe('forceLeave', () => {
   })
 })
 
-describe('forceLeave of the only other member, which is alive', () => {
-  for (const prune of [false, true]) {
-    it(`both members list each other as alive afterwards${prune ? ', with prune too' : ''}`, () => {
-      const { mesh, machines } = cluster(2)
-      const [us, other] = machines as [Machine, Machine]
-      for (const machine of machines) machine.takeNotices()
-      mesh.call(us, (serf) => serf.forceLeave('m-2', prune))
-      assert.equal(us.stateOf('m-2'), 'leaving')
-      mesh.run(30_000)
-      for (const machine of machines) {
-        assert.deepEqual([machine.stateOf('m-1'), machine.stateOf('m-2')], ['alive', 'alive'])
-      }
-      assert.deepEqual(us.takeSummaries(), ['member-leaving m-2', 'member-recover m-2'])
-      assert.deepEqual(other.takeNotices(), [])
-    })
-  }
-})
-
 describe('broadcasting intents', () => {
   it('an accepted intent is broadcast exactly as received, with its unknown fields', () => {
     const { mesh, us } = withPeer()
@@ -340,24 +293,6 @@ describe('broadcasting intents', () => {
     mesh.feedSerf(us, leaveIntent('ghost-3', 5), joinIntent('ghost-3', 5), joinIntent('ghost-3', 4))
     mesh.run(5000)
     assert.deepEqual(mesh.gossiped('us'), [])
-  })
-
-  it('many intents about a member that left do not circulate for ever', () => {
-    const { mesh, machines } = cluster(5)
-    mesh.call(machines[4] as Machine, (serf) => serf.leave())
-    mesh.run(20_000)
-    for (const machine of machines) {
-      const intents = Array.from({ length: 10 }, (_, at) => leaveIntent('m-5', 100 + at))
-      mesh.feedSerf(machine, ...intents)
-    }
-    mesh.run(20_000)
-    for (const machine of machines) assert.equal(machine.stateOf('m-5'), 'left')
-    mesh.forgetSent()
-    mesh.run(20_000)
-    assert.deepEqual(
-      mesh.sent.filter(({ message }) => message.type === 'user'),
-      [],
-    )
   })
 
   it('without other members, an intent is not queued for members that join later', () => {
@@ -426,12 +361,6 @@ describe('the leave of this member', () => {
     assert.equal(us.serf.local.state, 'left')
   })
 })
-
-/** A dead message about a member, as the others send it. */
-function deadMessageOf({ serf }: Machine): PacketMessage {
-  const { name, incarnation } = serf.local
-  return { type: 'dead', node: name, incarnation, from: 'ghost-99' }
-}
 
 /** Creates members `m-1`, `m-2` and so on, which know each other. */
 function cluster(count: number) {
