@@ -2,15 +2,12 @@
 // support/difference-test.ts.
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { NO_BYTES } from '../../src/base/bytes.ts'
 import { differenceTest } from './support/difference-test.ts'
 import type { DrivenMember, SerfAgent } from './support/members.ts'
 
 differenceTest('D-20: a dead message about a healthy member is checked', {}, async (scenario) => {
   const { agent, node, testPeer, waitFor, listed, untilListed } = scenario
-  testPeer.ackPayload = NO_BYTES
-  for (const peer of [agent, node]) await testPeer.send(peer, testPeer.aliveMessage('ghost', 1))
-  await untilListed('ghost', 'alive')
+  await scenario.addGhost()
   const suspicions = (): number =>
     testPeer.received.filter(
       (message) => message.type === 'suspect' && message.node === 'ghost' && message.from === 'node',
@@ -26,15 +23,14 @@ differenceTest('D-20: a dead message about a healthy member is checked', {}, asy
   await waitFor('the agent believes it at once', async () => (await listed('ghost')).agent?.state === 'dead')
 
   // A member that does not refute is dead after the suspicion timeout.
-  for (const peer of [agent, node]) await testPeer.send(peer, testPeer.aliveMessage('silent', 1))
+  await scenario.addGhost('silent')
   testPeer.ackPayload = undefined
-  await waitFor('rollcall lists the silent member', async () => (await listed('silent')).node?.state === 'alive')
   await testPeer.send(node, { type: 'dead', node: 'silent', from: 'other', incarnation: 1 })
   await untilListed('silent', 'dead')
 })
 
 differenceTest('D-6: a refutation is sent again to a member that missed it', {}, async (scenario) => {
-  const { agent, node, testPeer, waitFor, untilListed } = scenario
+  const { agent, node, testPeer, waitFor } = scenario
   const incarnationOf = async (peer: SerfAgent | DrivenMember): Promise<number> =>
     (await testPeer.pushPull(peer)).members.find(({ name }) => name === peer.name)?.incarnation ?? 0
   // Both refute before the ghost is a member, so gossip does not bring it the refutations.
@@ -43,9 +39,7 @@ differenceTest('D-6: a refutation is sent again to a member that missed it', {},
   }
   await waitFor('both refute', async () => (await incarnationOf(agent)) > 1 && (await incarnationOf(node)) > 1)
   const incarnations = [await incarnationOf(agent), await incarnationOf(node)]
-  testPeer.ackPayload = NO_BYTES
-  for (const peer of [agent, node]) await testPeer.send(peer, testPeer.aliveMessage('ghost', 1))
-  await untilListed('ghost', 'alive')
+  await scenario.addGhost()
   // Until no alive message is in a broadcast queue.
   await sleep(2_000)
   /** Returns the incarnations of the alive messages about a member that the test peer has received. */

@@ -1,6 +1,7 @@
 // Tests of the differences from Serf. Each starts a cluster of a real agent, `go`, and a rollcall member, `node`. A
 // test peer sends both the same messages, and the test compares how they react. `ghost` is a member that exists only in
 // the messages of the test peer.
+import { NO_BYTES } from '../../../src/base/bytes.ts'
 import { type Cluster, interopTest } from './cluster.ts'
 import type { DrivenMember, Listed, MemberOptions, SerfAgent } from './members.ts'
 import { TestPeer } from './test-peer.ts'
@@ -21,6 +22,8 @@ export interface Scenario {
   listed(name: string): Promise<{ readonly agent: Listed | undefined; readonly node: Listed | undefined }>
   /** Waits until `agent` and `node` list a member in these states. */
   untilListed(name: string, inAgent: State, inNode?: State): Promise<void>
+  /** Makes the test peer a member that acks pings and does nothing else, and waits until both list it. */
+  addGhost(name?: string, incarnation?: number): Promise<void>
   /** Waits until `node` has emitted a warning with this code. */
   untilWarned(code: string): Promise<void>
 }
@@ -40,10 +43,10 @@ export function differenceTest(
       ...options,
       name: 'node',
       join: [agent.address],
-      // Without periodic push/pulls, the agent receives only what gossip or the test brings. Ghosts do not ack pings.
+      // Without periodic push/pulls, the agent receives only what gossip or the test brings.
       membershipOptions: {
         ...membershipOptions,
-        internal: { pushPullIntervalMs: 3_600_000, pingNewcomers: false, ...membershipOptions?.internal },
+        internal: { pushPullIntervalMs: 3_600_000, ...membershipOptions?.internal },
       },
     })
     const testPeer = await TestPeer.open()
@@ -58,13 +61,18 @@ export function differenceTest(
         const member = await listed(name)
         return member.agent?.state === inAgent && member.node?.state === inNode
       })
+    const addGhost: Scenario['addGhost'] = async (name = 'ghost', incarnation = 1) => {
+      testPeer.ackPayload = NO_BYTES
+      for (const peer of [agent, node]) await testPeer.send(peer, testPeer.aliveMessage(name, incarnation))
+      await untilListed(name, 'alive')
+    }
     const untilWarned: Scenario['untilWarned'] = (code) =>
       waitFor(`rollcall warns: ${code}`, () => node.warnings.some((text) => text.includes(`"code":"${code}"`)))
     const listEachOther = async (): Promise<boolean> =>
       (await listed('node')).agent?.state === 'alive' && (await listed('go')).node?.state === 'alive'
     try {
       await waitFor('agent and rollcall list each other', listEachOther)
-      await run({ cluster, agent, node, testPeer, waitFor, listed, untilListed, untilWarned })
+      await run({ cluster, agent, node, testPeer, waitFor, listed, untilListed, addGhost, untilWarned })
       if (node.isRunning && agent.isRunning) await waitFor('agent and rollcall still list each other', listEachOther)
     } finally {
       testPeer.close()

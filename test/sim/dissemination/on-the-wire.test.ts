@@ -6,6 +6,7 @@ import type { Host, Stream, TransportHandlers } from '../../../src/driver/host.t
 import { Membership } from '../../../src/membership/membership.ts'
 import type { MembershipOptions } from '../../../src/membership/options.ts'
 import { Simulation } from '../../../src/sim/simulation.ts'
+import { ADVANCE_ACK } from '../../../src/swim/push-pull/push-pull.ts'
 import { Address } from '../../../src/wire/address.ts'
 import { Keyring } from '../../../src/wire/layers/keyring.ts'
 import { decodeSerfMessage } from '../../../src/wire/messages/serf-messages.ts'
@@ -51,14 +52,8 @@ describe('compression', () => {
 describe('a packet that is full of gossip', () => {
   it('is not longer than maxPacketBytes with label, encryption and checksum, even if it cannot be compressed', async () => {
     const label = 'prod'
-    const { simulation, second, tap } = await pair({
-      secretKey: KEY,
-      label,
-      maxPacketBytes: 1000,
-      internal: { pingNewcomers: false },
-    })
+    const { simulation, second, tap } = await pair({ secretKey: KEY, label, maxPacketBytes: 1000 })
     await simulation.finish(second.start())
-    const from = new Address(Uint8Array.of(10, 0, 0, 9), 7946)
     const messages = Array.from({ length: 120 }, (_, at): Alive => {
       const addr = Uint8Array.of(10, 0, 1, at)
       const meta = encodeTags({})
@@ -66,8 +61,10 @@ describe('a packet that is full of gossip', () => {
     })
     for (const message of messages) {
       const envelope = { security: tap.security, nonce: new Uint8Array(12), compress: false, crc: false }
-      tap.handlers?.packet(encodePacket([encodeSwimMessage(message)], envelope), from, simulation.now)
+      const parts = [encodeSwimMessage(message), encodeSwimMessage({ type: 'ack', seqNo: ADVANCE_ACK, payload: null })]
+      tap.handlers?.packet(encodePacket(parts, envelope), new Address(message.addr, message.port), simulation.now)
     }
+    assert.equal(second.size, messages.length + 1)
     tap.packets.length = 0
     await simulation.run(3000)
     const withCrc = tap.packets.filter((packet) => layersOf(packet, tap.security).includes('crc'))
