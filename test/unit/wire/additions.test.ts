@@ -1,0 +1,187 @@
+// What rollcall adds to Serf's protocol (wire-protocol §12). If a test here fails, the working tree probably can't share
+// a cluster with the last release, so fix the code rather than the vector.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { concat, utf8 } from '../../../src/base/bytes.ts'
+import type { StreamHandlers } from '../../../src/driver/host.ts'
+import type { MessagesSetup } from '../../../src/membership/connections/message-frames.ts'
+import { IncomingMessages } from '../../../src/membership/messages/incoming-messages.ts'
+import { OutgoingMessages } from '../../../src/membership/messages/outgoing-messages.ts'
+import { highestScores } from '../../../src/membership/ownership/key-owner.ts'
+import { decodePayload, encodePayload } from '../../../src/membership/payloads.ts'
+import { Readiness } from '../../../src/membership/readiness.ts'
+import { nodeCipher } from '../../../src/node/cipher.ts'
+import { isFromCluster, SEARCHING_PAYLOAD } from '../../../src/serf/join-leave/join-state.ts'
+import { announcedBy, READY_TAG } from '../../../src/serf/members.ts'
+import { RECENTLY_DEAD } from '../../../src/serf/query/keyring-queries.ts'
+import { checksEarlierProcess } from '../../../src/swim/admission/restart.ts'
+import { ADVANCE_ACK } from '../../../src/swim/push-pull/push-pull.ts'
+import { Keyring } from '../../../src/wire/layers/keyring.ts'
+import { decodePacketMessage } from '../../../src/wire/messages/swim-messages.ts'
+import { REFUSAL, StreamReader, type StreamRole } from '../../../src/wire/stream.ts'
+import * as wire from '../../wire.ts'
+import { FakeStream, PEER } from '../driver/support.ts'
+import { alive, withPeer } from '../serf/support.ts'
+import { toHex, type Vector, vectorsOf } from './vectors.ts'
+
+const vectors = vectorsOf('rollcall')
+const named = (name: string): Vector => vectors.find((vector) => vector.name === name) ?? assert.fail(name)
+const VSN = named('versions').bytes
+const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
+
+/** For each layer, checks that a vector is decoded correctly, and returns what this version would send. */
+const LAYERS: Record<string, (vector: Vector) => Uint8Array | undefined | Promise<undefined>> = {
+  vsn({ bytes }) {
+    const { mesh, us } = withPeer()
+    mesh.feed(us, alive(3, 1, { vsn: bytes, meta: named('ready-no').bytes }))
+    // In a Serf agent, `ready` would be an ordinary tag.
+    assert.deepEqual(us.serf.member('ghost-3')?.tags, { role: 'web' })
+    return us.serf.swim.self.vsn
+  },
+  'node-meta'({ bytes, decoded }) {
+    const { tags, unready, processId } = Object(decoded)
+    assert.deepEqual(announcedBy({ meta: bytes, vsn: VSN }), { tags, unready })
+    assert.equal(wire.processIdOf(bytes), processId)
+    assert.equal(toHex(wire.withProcessId(bytes, processId)), toHex(bytes), 'a peer gossips all of it')
+    const encoded = wire.encodeTags({ ...tags, ...(unready && { [READY_TAG]: unready }) })
+    return wire.withProcessId(concat([encoded, wire.PROCESS_SUFFIX]), processId)
+  },
+  payload({ bytes, decoded }) {
+    assert.deepEqual(decodePayload(bytes).payload, decoded instanceof Uint8Array ? Buffer.from(decoded) : decoded)
+    return encodePayload(decoded)
+  },
+  'serf-message'({ bytes, decoded }) {
+    const message = wire.decodeSerfMessage(bytes)
+    const times = message.type === 'push-pull' && { statusLamportTimes: Object.fromEntries(message.statusLamportTimes) }
+    assert.deepEqual({ ...message, ...times }, decoded)
+    if (message.type === 'key-response') assert.equal(message.message, `${RECENTLY_DEAD}web-2, web-3`)
+    return wire.encodeSerfMessage(message)
+  },
+  'memberlist-message'({ bytes, decoded }) {
+    const { isSearching = false, isAdvance = false } = Object(decoded)
+    const ack = decodePacketMessage(bytes) as wire.Ack
+    assert.deepEqual([!isFromCluster(ack), ack.seqNo === ADVANCE_ACK], [isSearching, isAdvance])
+    return wire.encodeSwimMessage({ ...ack, payload: isSearching ? SEARCHING_PAYLOAD : null })
+  },
+  'udp-packet'({ bytes, decoded }) {
+    const { node: name, processId } = Object(decoded)
+    const { messages } = wire.decodePacket(bytes)
+    const isAboutOther = (processId: number) => checksEarlierProcess(Object({ self: { name, processId } }), messages)
+    assert.deepEqual([processId, processId + 1].map(isAboutOther), [false, true])
+    return undefined
+  },
+  'tcp-answer'({ bytes }) {
+    const reader = wire.streamReader({ role: 'dialler' })
+    assert.deepEqual([reader.push(bytes), reader.isRefusal], [undefined, true])
+    return REFUSAL
+  },
+  owners({ params, decoded }) {
+    const members = (params.members as string[]).map((name) => ({ name }))
+    const owners = highestScores(params.key as string, members, members.length).map(({ name }) => name)
+    assert.deepEqual(owners, decoded)
+    return undefined
+  },
+  async 'message-connection'(vector) {
+    if (vector.params.later !== 'dialler') await playDialler(vector)
+    if (vector.params.later !== 'listener') await playListener(vector)
+    return undefined
+  },
+}
+
+describe("rollcall's additions to the wire", () => {
+  for (const vector of vectors) {
+    it(`${vector.name}: ${vector.description}`, async () => {
+      const encoded = await LAYERS[vector.layer]!(vector)
+      if (vector.encode === 'exact' && vector.hex !== undefined) assert.equal(toHex(encoded!), vector.hex)
+    })
+  }
+
+  it('a member that stops being ready sets the stored values of the tag', async () => {
+    const values: unknown[] = []
+    const setup = { changed() {}, hasRunningTasks: () => true, abortTasks: async () => {} }
+    new Readiness({ ...setup, setTag: (value) => values.push(value) }).set({ isWanted: false })
+    await nextTurn()
+    assert.deepEqual(
+      values,
+      ['ready-stopping', 'ready-no'].map((name) => Object(named(name).decoded).unready),
+    )
+  })
+})
+
+/** Sends the two messages of a conversation, and answers with the listener's stored frames. */
+async function playDialler(vector: Vector): Promise<void> {
+  const { setup, stream, frames, assertWritten } = sideOf(vector, 'dialler')
+  const outgoing = new OutgoingMessages(setup, new IncomingMessages(setup))
+  const [first, response, error] = frames
+  const doubled = outgoing.send('web-2', 'double', 21, {})
+  stream.receive(first!)
+  await nextTurn()
+  stream.receive(response!)
+  assert.equal(await doubled, 42)
+  setup.opentelemetry = tracing({ inject: (_: unknown, headers: object) => Object.assign(headers, HEADERS) })
+  const failed = outgoing.send('web-2', 'fail', 21, {})
+  await nextTurn()
+  stream.receive(error!)
+  await assert.rejects(failed, { code: 'ERR_REMOTE', message: /oops/, maybeHandled: true })
+  outgoing.close()
+  assertWritten()
+}
+
+/** Handles the dialler's stored frames. */
+async function playListener(vector: Vector): Promise<void> {
+  const { setup, stream, frames, assertWritten } = sideOf(vector, 'listener')
+  const traces: unknown[] = []
+  setup.opentelemetry = tracing({ extract: (_: unknown, headers: object) => traces.push(headers) })
+  const incoming = new IncomingMessages(setup)
+  incoming.add('double', (number, { from }) => from === 'web-1' && 2 * number)
+  incoming.add('fail', () => Promise.reject(new Error('oops')))
+  const first = new StreamReader({ security: setup.security, role: 'listener' }).push(frames[0]!)?.message
+  stream.handlers = incoming.accept((first as wire.User).payload, stream)
+  for (const frame of frames.slice(1)) {
+    stream.receive(frame)
+    await nextTurn()
+  }
+  setup.driver.input = () => assert.fail('the dialler has announced that it closes, so it has not crashed')
+  stream.halfClose()
+  assert.deepEqual(traces, [{}, HEADERS])
+  assertWritten()
+}
+
+/** Returns a member whose clock and random bytes are fixed, and the stored frames of its peer. */
+function sideOf({ params, decoded }: Vector, role: StreamRole) {
+  const conversation: { from: StreamRole; bytes: Uint8Array }[] = Object(decoded).conversation
+  const stream = new FakeStream(PEER)
+  const keyring = params.key && new Keyring([params.key as Uint8Array])
+  const setup = {
+    host: {
+      clock: { now: () => 0 },
+      timeOfDay: () => 1.8e12,
+      entropy: (bytes: Uint8Array) => bytes.fill(role === 'dialler' ? 1 : 2),
+    },
+    security: { label: utf8(String(params.label ?? '')), keyring, cipher: nodeCipher },
+    driver: {
+      dial: (_: unknown, handlers: StreamHandlers) => Object.assign(stream, { handlers }),
+      after: () => () => {},
+      input() {},
+      warn: (code: string) => assert.equal(code, 'message-failed'),
+    },
+    serf: () => ({
+      local: { name: role === 'dialler' ? 'web-1' : 'web-2' },
+      member: () => ({}),
+      swim: { members: { get: (name: string) => ({ name, address: PEER, status: 'alive', vsn: VSN }) } },
+    }),
+    isClosed: () => false,
+  } as unknown as { -readonly [Key in keyof MessagesSetup]: MessagesSetup[Key] } & { isClosed(): boolean }
+  const own = conversation.filter(({ from }) => from === role).map(({ bytes }) => toHex(bytes))
+  const frames = conversation.filter(({ from }) => from !== role).map(({ bytes }) => bytes)
+  return { setup, stream, frames, assertWritten: () => assert.deepEqual(stream.written.map(toHex), own) }
+}
+
+const HEADERS = { traceparent: '00-01' }
+
+/** As much of OpenTelemetry as a message uses. */
+function tracing(propagation: object): MessagesSetup['opentelemetry'] {
+  const startActiveSpan = (...args: ((span: object) => unknown)[]) => args.at(-1)!({ setStatus() {}, end() {} })
+  const trace = { getTracer: () => ({ startActiveSpan }) }
+  return Object({ propagation, trace, context: { active() {} }, SpanKind: {}, SpanStatusCode: {} })
+}
