@@ -28,7 +28,7 @@ let replay = []
 // A link holds the seed and the time of each button press: #seed=7&5120.5=kill+web-1&9480.5=split
 const [[, seed] = [], ...recorded] = new URLSearchParams(location.hash.slice(1))
 
-export const cluster = new Cluster({
+export const sim = new Cluster({
   seed: seed >>> 0 || Math.ceil(Math.random() * 1e6),
   transcript: 'off',
   keepsEvents: false,
@@ -45,7 +45,7 @@ function startInstance({ name, membership, clock }) {
   }
   // Calls `task` on every whole second, so the job is due at the same time on all instances.
   const setInterval = (task) =>
-    clock.after((currentSecond() + 1) * 1000 - cluster.now, () => {
+    clock.after((currentSecond() + 1) * 1000 - sim.now, () => {
       owners.delete(name)
       task()
       setInterval(task)
@@ -54,40 +54,40 @@ function startInstance({ name, membership, clock }) {
     owners.add(name)
     runs[currentSecond()] = [...(runs[currentSecond()] ?? []), name]
   }
-  runProgram(Membership, cluster.names, setInterval, runJob)
+  runProgram(Membership, sim.names, setInterval, runJob)
 }
 
 export function currentSecond() {
-  return Math.floor(cluster.now / 1000 + 1e-9) // allows for floating-point error
+  return Math.floor(sim.now / 1000 + 1e-9) // allows for floating-point error
 }
 
 /** The button handlers. Each returns a status sentence, and a second press undoes the first. */
 const ACTIONS = {
   kill(name) {
     busy.delete(name)
-    if (!cluster.names.includes(name)) {
-      cluster.restart(name, { joins: false }) // the program calls `join` itself
+    if (!sim.names.includes(name)) {
+      sim.restart(name, { joins: false }) // the program calls `join` itself
       return `${name} was restarted.`
     }
-    cluster.crash(name)
+    sim.crash(name)
     owners.delete(name)
     return `${name} was killed.`
   },
   busy(name) {
-    if (!cluster.names.includes(name)) return last.sentence // killed a moment ago
+    if (!sim.names.includes(name)) return last.sentence // killed a moment ago
     if (!busy.delete(name)) busy.add(name)
-    cluster.busy(name, busy.has(name) ? BUSY_MS : 0)
+    sim.busy(name, busy.has(name) ? BUSY_MS : 0)
     return busy.has(name) ? `${name} is busy and answers late.` : `${name} is not busy any more.`
   },
   split() {
     if (splitAt > 0) {
       splitAt = 0
-      cluster.heal()
+      sim.heal()
       return 'The network is connected again.'
     }
-    const running = NAMES.filter((name) => cluster.names.includes(name))
+    const running = NAMES.filter((name) => sim.names.includes(name))
     splitAt = Math.max(1, NAMES.indexOf(running[running.length >> 1])) // half of the running instances on each side
-    cluster.partition([NAMES.slice(0, splitAt), NAMES.slice(splitAt)])
+    sim.partition([NAMES.slice(0, splitAt), NAMES.slice(splitAt)])
     return 'The network is split.'
   },
 }
@@ -98,11 +98,11 @@ const BUTTONS = ['split', ...NAMES.flatMap((name) => [`kill ${name}`, `busy ${na
 export function press(button) {
   for (const cancel of replay.splice(0)) cancel()
   // The job runs on whole milliseconds, so press between them to keep the order the same in a replay.
-  pressAt(Math.floor(cluster.now) + 1.5, button)
+  pressAt(Math.floor(sim.now) + 1.5, button)
 }
 
 function pressAt(at, button) {
-  return cluster.at(at, () => {
+  return sim.at(at, () => {
     const [action, name] = button.split(' ')
     const before = [...owners].join()
     last = { sentence: ACTIONS[action](name), second: currentSecond(), name, owners: before }
@@ -112,16 +112,16 @@ function pressAt(at, button) {
 
 /** The URL fragment that replays this run. */
 export function link() {
-  return `#${new URLSearchParams([['seed', cluster.seed], ...pressed])}`
+  return `#${new URLSearchParams([['seed', sim.seed], ...pressed])}`
 }
 
 /** Starts the instances and replays any button presses in the URL. */
 export async function start() {
-  await cluster.start(NAMES)
+  await sim.start(NAMES)
   const steps = recorded.filter(([at, button]) => at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button))
   replay = steps.map(([at, button]) => pressAt(Number(at), button))
   if (steps.length > 0) last.sentence = 'This is a replay.'
-  await cluster.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - cluster.now)
+  await sim.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - sim.now)
 }
 
 /** Returns two sentences: what happened, and who runs the job. After a button press, the second is empty until the job
@@ -133,7 +133,7 @@ export function sentences() {
 
 function ownerSentence() {
   const [owner, ...others] = NAMES.filter((name) => owners.has(name))
-  if (cluster.names.length > 0 && currentSecond() === last.second) return ''
+  if (sim.names.length > 0 && currentSecond() === last.second) return ''
   if (owner === undefined) return 'No instance runs the job.'
   if (others.length > 0) return `${[owner, ...others].join(' and ')} each run the job.`
   if (last.sentence === '') return `${owner} runs the job. Kill it.`

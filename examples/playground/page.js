@@ -1,5 +1,5 @@
 // Renders the cluster from cluster.js. The page's buttons call `press`.
-import { busy, cluster, currentSecond, link, NAMES, owners, press, runs, sentences, splitAt, start } from './cluster.js'
+import { busy, currentSecond, link, NAMES, owners, press, runs, sentences, sim, splitAt, start } from './cluster.js'
 
 /** Each instance's position, as a percentage of the width and height. */
 const PLACES = { 'web-1': [27, 13], 'web-2': [73, 13], 'web-3': [83, 52], 'web-4': [50, 87], 'web-5': [17, 52] }
@@ -45,9 +45,9 @@ const cells = [...document.querySelectorAll('#runs i')]
 function draw() {
   const second = currentSecond()
   for (const { name, card, state, killButton, busyButton } of cards) {
-    const isRunning = cluster.names.includes(name)
+    const isRunning = sim.names.includes(name)
     const isOwner = owners.has(name)
-    const seen = isRunning ? cluster.member(name).members({ state: 'alive' }).length - 1 : 0
+    const seen = isRunning ? sim.member(name).members({ state: 'alive' }).length - 1 : 0
     set(card, 'className', `instance ${isOwner ? 'owner' : isRunning ? '' : 'killed'}`)
     const sees = `sees ${seen} ${seen === 1 ? 'other' : 'others'}`
     set(state, 'textContent', isOwner ? 'runs the job' : isRunning ? sees : 'killed')
@@ -58,7 +58,7 @@ function draw() {
     if (isOwner && second !== shownSecond) animate(card, { scale: [1.06, 1] }, 400)
   }
   for (const [index, { from, to }] of pairs.entries()) {
-    const seen = cluster.names.includes(from) ? cluster.member(from).member(to) : undefined
+    const seen = sim.names.includes(from) ? sim.member(from).member(to) : undefined
     set(lines[index].className, 'baseVal', seen?.state ?? 'dead')
   }
   for (const [index, cell] of cells.entries()) {
@@ -72,7 +72,7 @@ function draw() {
   set(find('#split'), 'textContent', splitAt > 0 ? 'Connect the network' : 'Split the network')
   for (const { from, to } of packets.splice(0)) drawPacket(from, to)
   for (const packet of document.querySelectorAll('.packet')) {
-    if (!cluster.names.includes(packet.dataset.to)) packet.remove()
+    if (!sim.names.includes(packet.dataset.to)) packet.remove()
   }
   shownSecond = second
 }
@@ -115,7 +115,7 @@ document.onclick = ({ target }) => {
 find('#share').onclick = share
 window.onhashchange = () => location.reload()
 
-cluster.simulation.network.links.addRule((packet) => {
+sim.simulation.network.links.addRule((packet) => {
   packets.push(packet)
   return 'pass'
 })
@@ -123,7 +123,7 @@ draw()
 for (let before = performance.now(); ; ) {
   const now = await new Promise(requestAnimationFrame)
   if (now - before < STEP_MS) continue
-  await cluster.run(Math.min(now - before, MAX_STEP_MS))
+  await sim.run(Math.min(now - before, MAX_STEP_MS))
   draw()
   before = now
 }

@@ -14,7 +14,7 @@ const pressedAt = {}
 const events = []
 const packets = []
 
-const cluster = new Cluster({
+const sim = new Cluster({
   seed: Math.ceil(Math.random() * 1e6),
   transcript: 'off',
   keepsEvents: false,
@@ -22,7 +22,7 @@ const cluster = new Cluster({
     if (name !== LOCAL) return
     for (const type of EVENTS) {
       membership.on(type, ({ member }) => {
-        const afterMs = member.name in pressedAt ? cluster.now - pressedAt[member.name] : undefined
+        const afterMs = member.name in pressedAt ? sim.now - pressedAt[member.name] : undefined
         if (member.name !== LOCAL) events.push({ type, name: member.name, afterMs })
       })
     }
@@ -31,16 +31,16 @@ const cluster = new Cluster({
 
 /** Crashes a member in the way that `how` says, or restarts it if there's no `how`. */
 self.onmessage = ({ data: { name, how } }) =>
-  cluster.at(cluster.now + 1, () => {
-    pressedAt[name] = cluster.now
-    if (how) cluster.crash(name, { how })
-    else cluster.restart(name).catch(() => {}) // the visitor can kill it again before it has joined
+  sim.at(sim.now + 1, () => {
+    pressedAt[name] = sim.now
+    if (how) sim.crash(name, { how })
+    else sim.restart(name).catch(() => {}) // the visitor can kill it again before it has joined
   })
 
 async function run() {
-  await cluster.start(NAMES)
-  await cluster.run(4_000)
-  cluster.simulation.network.links.addRule(({ from, to }) => {
+  await sim.start(NAMES)
+  await sim.run(4_000)
+  sim.simulation.network.links.addRule(({ from, to }) => {
     packets.push({ from, to })
     return 'pass'
   })
@@ -48,8 +48,8 @@ async function run() {
   for (let before = 0; ; ) {
     const now = await new Promise(requestAnimationFrame)
     if (now - before < STEP_MS) continue
-    await cluster.run(Math.min(now - before, 4 * STEP_MS))
-    const states = Object.fromEntries(NAMES.map((name) => [name, cluster.member(LOCAL).member(name)?.state]))
+    await sim.run(Math.min(now - before, 4 * STEP_MS))
+    const states = Object.fromEntries(NAMES.map((name) => [name, sim.member(LOCAL).member(name)?.state]))
     postMessage({ states, events: events.splice(0), packets: packets.splice(0) })
     before = now
   }
