@@ -14,6 +14,7 @@ const OPTIONS: readonly SimMemberOptions[] = [
   { profile: 'wan' },
 ]
 const PAUSES_MS = [1000, 2000, 4000, 6000, 10_000]
+const FREEZES_MS = [4000, 5000, 6000]
 const WAIT = { withinMs: 600_000, everyMs: 50 }
 
 const { values } = parseArgs({ options: { seeds: { type: 'string', default: '50' } } })
@@ -69,6 +70,28 @@ for (const pauseMs of PAUSES_MS) {
     await cluster.close()
   }
   console.log(`| ${pauseMs / 1000} s | ${suspected} | ${dead} | ${rejoined} |`)
+}
+
+console.log(`\n| a machine freezes for | declared dead, of ${seeds.length} | alive everywhere, after waking |`)
+console.log('| --- | --- | --- |')
+for (const freezeMs of FREEZES_MS) {
+  const backMs: number[] = []
+  for (const seed of seeds) {
+    await using cluster = await started(seed, {})
+    const peers = cluster.names.filter((name) => name !== 'm-10')
+    let isDead = false
+    for (const name of peers)
+      cluster.member(name).on('member-dead', ({ member }) => (isDead ||= member.name === 'm-10'))
+    cluster.partition([['m-10'], peers])
+    cluster.pause('m-10')
+    await cluster.run(freezeMs)
+    cluster.heal()
+    cluster.resume('m-10')
+    const wokeAt = cluster.now
+    await cluster.until(() => cluster.allSee('m-10', 'alive'), WAIT)
+    if (isDead) backMs.push(cluster.now - wokeAt)
+  }
+  console.log(`| ${freezeMs / 1000} s | ${backMs.length} | ${backMs.length > 0 ? median(backMs) : ''} |`)
 }
 
 /** Returns a cluster that has been running for a minute. */
