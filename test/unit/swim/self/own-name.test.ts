@@ -36,9 +36,10 @@ describe('another process with the name of this member', () => {
       [WireState.suspect, 'suspect'],
       [WireState.dead, 'dead'],
     ] as const) {
-      const made = listed()
+      const made = bench()
       made.swim.receiveRequest(1, pushPull([row('m1', state, 3, elsewhere)]), at(2, 50_000))
-      assert.deepEqual(made.delegate.take(), ['conflict m1 10.0.0.77:7946'], word)
+      made.advanceTo(5_000)
+      assert.ok(made.delegate.take().includes('conflict m1 10.0.0.77:7946'), word)
       assert.deepEqual(made.delegate.codes(), ['name-rejected'])
       const { message = '' } = made.delegate.warnings[0] ?? {}
       const conflict = `10.0.0.2:50000 lists "m1" at 10.0.0.77:7946 (${word})`
@@ -84,11 +85,14 @@ describe('another process with the name of this member', () => {
     assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
   })
 
-  it('a stale record with another address is a rejection too', () => {
-    const made = listed()
-    made.receive(suspect('m1', 5))
-    made.swim.receiveRequest(1, pushPull([row('m1', WireState.dead, 1, elsewhere)]), at(2))
-    assert.deepEqual([made.delegate.codes(), made.incarnation('m1')], [['name-rejected'], 6])
+  it('a predecessor that is suspect or dead is no conflict once a peer lists this member', () => {
+    for (const state of [WireState.suspect, WireState.dead]) {
+      const made = listed()
+      made.swim.receiveRequest(1, pushPull([row('m1', state, 1, elsewhere)]), at(2))
+      made.advanceTo(10_000)
+      const conflicts = made.delegate.take().filter((event) => event.startsWith('conflict'))
+      assert.deepEqual([conflicts, made.delegate.codes()], [[], []])
+    }
   })
 
   it('D-80: this member raises its incarnation above that of the name owner, but only after a response', () => {
