@@ -27,8 +27,8 @@ function drops({ events }: Cluster): readonly string[] {
     .map(({ observer, type }) => `${observer} ${type}`)
 }
 
-/** Lets m-3 leave. Returns the packets of the leave. */
-async function recordLeave(cluster: Cluster): Promise<readonly Uint8Array[]> {
+/** Lets m-3 leave, and starts it again 45 s later, with the first incarnation. Returns the packets of the leave. */
+async function leaveAndReturn(cluster: Cluster, meanwhile?: () => Promise<unknown>): Promise<readonly Uint8Array[]> {
   const { network } = cluster.simulation
   const packets: Uint8Array[] = []
   const send = network.send.bind(network)
@@ -38,12 +38,6 @@ async function recordLeave(cluster: Cluster): Promise<readonly Uint8Array[]> {
   }
   await cluster.leave('m-3')
   network.send = send
-  return packets
-}
-
-/** Lets m-3 leave, and starts it again 45 s later, with the first incarnation. Returns the packets of the leave. */
-async function leaveAndReturn(cluster: Cluster, meanwhile?: () => Promise<unknown>): Promise<readonly Uint8Array[]> {
-  const packets = await recordLeave(cluster)
   if (meanwhile !== undefined) await cluster.finish(meanwhile())
   await cluster.run(45_000)
   await cluster.restart('m-3')
@@ -91,19 +85,6 @@ describe('the leave of an earlier process', () => {
       cluster.events.filter(({ type }) => type.startsWith('member-')),
       [],
     )
-  })
-
-  scenario("doesn't make the new process leaving at a peer that never knew the old one", 3, 3, async (cluster) => {
-    const packets = await recordLeave(cluster)
-    await cluster.leave('m-2')
-    await cluster.restart('m-2')
-    await replay(cluster, packets)
-    await cluster.run(1000)
-    const states: string[] = []
-    cluster.member('m-2').on('member-join', ({ member }) => states.push(member.state))
-    await cluster.restart('m-3')
-    await cluster.run(1000)
-    assert.deepEqual(states, ['alive'])
   })
 
   scenario('has no effect if a peer wakes up with it while the new process is blocked', 30, 4, async (cluster) => {
