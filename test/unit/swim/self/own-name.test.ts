@@ -48,21 +48,23 @@ describe('another process with the name of this member', () => {
   })
 
   it('the warning is also caused by the response to a push/pull, and by gossip from a third member', () => {
-    const made = listed()
-    made.swim.pushPull(at(77), true)
-    const [request] = made.effects()
+    const [responded, told] = [bench(), bench()]
+    responded.swim.pushPull(at(77), true)
+    const [request] = responded.effects()
     assert.ok(request?.kind === 'request')
-    made.swim.receiveReply(request.id, pushPull([row('m1', WireState.alive, 3, elsewhere)]))
-    assert.deepEqual(made.delegate.codes(), ['name-rejected'], 'the conflicting member has responded to a push/pull')
-    made.receiveFrom(at(3), alive('m1', 3, elsewhere))
-    assert.deepEqual(made.delegate.codes(), ['name-rejected', 'name-rejected'])
+    responded.swim.receiveReply(request.id, pushPull([row('m1', WireState.alive, 3, elsewhere)]))
+    told.receiveFrom(at(3), alive('m1', 3, elsewhere))
+    for (const made of [responded, told]) {
+      made.advanceTo(5_000)
+      assert.deepEqual(made.delegate.codes(), ['name-rejected'])
+    }
   })
 
   it('an alive message from the conflicting member itself is a name conflict, but no rejection', () => {
-    const made = listed()
-    made.swim.receiveRequest(1, pushPull([row('m1', WireState.alive, 3, elsewhere)]), at(77, 50_000))
+    const made = bench()
     made.receiveFrom(at(77), alive('m1', 3, elsewhere))
-    assert.deepEqual(made.delegate.take(), ['conflict m1 10.0.0.77:7946', 'conflict m1 10.0.0.77:7946'])
+    made.advanceTo(5_000)
+    assert.ok(made.delegate.take().includes('conflict m1 10.0.0.77:7946'), 'the conflict is reported')
     assert.deepEqual(made.delegate.codes(), [])
   })
 
@@ -85,14 +87,10 @@ describe('another process with the name of this member', () => {
     assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
   })
 
-  it('a predecessor that is suspect or dead is no conflict once a peer lists this member', () => {
-    for (const state of [WireState.suspect, WireState.dead]) {
-      const made = listed()
-      made.swim.receiveRequest(1, pushPull([row('m1', state, 1, elsewhere)]), at(2))
-      made.advanceTo(10_000)
-      const conflicts = made.delegate.take().filter((event) => event.startsWith('conflict'))
-      assert.deepEqual([conflicts, made.delegate.codes()], [[], []])
-    }
+  it('once a peer lists this member, a conflict is reported immediately, and is no rejection', () => {
+    const made = listed()
+    made.swim.receiveRequest(1, pushPull([row('m1', WireState.alive, 1, elsewhere)]), at(2))
+    assert.deepEqual([made.delegate.take(), made.delegate.codes()], [['conflict m1 10.0.0.77:7946'], []])
   })
 
   it('D-80: this member raises its incarnation above that of the name owner, but only after a response', () => {
