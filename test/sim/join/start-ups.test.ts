@@ -355,6 +355,23 @@ it('a member whose first seed was still joining gets an event from a member whos
 })
 
 describe('a deploy without a fault causes no warning', () => {
+  it('if a connection to a silent address succeeds late, after a name has moved there', async () => {
+    await using world = new World()
+    const all = ips(1, 3).map((ip, at) => world.add(ip, { name: `web-${at}` }))
+    const [first, second] = all as [Pod, Pod]
+    await world.finish(Promise.all(all.map((pod) => pod.join(ips(1, 3)))))
+    world.machineAt('10.2.0.1').isUp = false
+    void first.join(['10.2.0.1'])
+    await world.finish(second.leave())
+    await world.run(1500)
+    world.machineAt('10.2.0.1').isUp = true
+    const next = world.add('10.2.0.1', { name: 'web-1' })
+    await world.finish(next.join(['10.1.0.3']))
+    await world.run(15_000)
+    assert.deepEqual(next.warnings, [])
+    await world.finish(Promise.all([...all, next].map((pod) => pod.destroy())))
+  })
+
   it('if each member returns at another address, and DNS lags', async () => {
     for (const seed of seeds(20)) {
       await using world = new World(seed)
@@ -392,4 +409,40 @@ it('a member ignores a message for the member that had its address before, witho
   await world.finish(assert.rejects(sender.send(name, 'hello'), /closed the connection immediately/))
   assert.deepEqual(next.warnings, [])
   await world.finish(Promise.all([sender.destroy(), next.destroy()]))
+})
+
+it('a member that joins through a peer and a leaver, whose list is stale, takes no other leaver for ready', async () => {
+  await using world = new World()
+  const [stays, early, late] = (await world.deploy('web', ips(1, 3))) as [Pod, Pod, Pod]
+  await world.run(3000)
+  const { name } = late.local
+  void late.leave()
+  await world.until(() => early.member(name)?.state === 'leaving', { everyMs: 1 })
+  // As after its own leave, when its peers no longer gossip to it.
+  world.simulation.network.links.addRule(({ to, carries }) =>
+    to === '10.1.0.2' && carries === 'packet' ? 'drop' : 'pass',
+  )
+  await world.until(() => stays.member(name)?.state === 'left', { everyMs: 1 })
+  const pod = world.add('10.2.0.1')
+  for (const { local } of [stays, early]) await world.finish(pod.join([local.address]))
+  assert.equal(pod.member(name)?.state, 'leaving')
+  await world.finish(Promise.all([stays, early, late, pod].map((one) => one.destroy())))
+})
+
+it("a connection that opens late brings the current list, not one with a member that's left since", async () => {
+  await using world = new World()
+  const [stays, leaver] = (await world.deploy('web', ips(1, 2))) as [Pod, Pod]
+  await world.run(3000)
+  const machine = Object.assign(world.machineAt('10.2.0.1'), { isUp: false })
+  void stays.join(['10.2.0.1']) // TCP tries again after a second
+  void leaver.leave()
+  await world.run(990)
+  machine.isUp = true
+  const pod = world.add('10.2.0.1')
+  const joined: string[] = []
+  pod.on('member-join', ({ member }) => joined.push(`${member.host} ${member.state}`))
+  await world.finish(pod.join([]))
+  await world.run(5000)
+  assert.deepEqual(joined, ['10.1.0.1 alive'])
+  await world.finish(Promise.all([stays.destroy(), pod.destroy()]))
 })

@@ -82,7 +82,7 @@ describe('an alive message with another address', () => {
     made.advanceTo(300)
     const request = made.effects().find((effect) => effect.kind === 'request')
     assert.ok(request?.kind === 'request' && request.to.key === '10.0.0.2:7946')
-    const ping = decodeStream(request.body)
+    const ping = decodeStream(request.body())
     assert.ok(ping.type === 'ping' && ping.node === 'm2')
     made.swim.receiveReply(request.id, { type: 'ack', seqNo: ping.seqNo, payload: null })
     made.advanceTo(END_MS)
