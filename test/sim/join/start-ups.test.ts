@@ -411,22 +411,40 @@ it('a member ignores a message for the member that had its address before, witho
   await world.finish(Promise.all([sender.destroy(), next.destroy()]))
 })
 
-it('a member that joins through a peer and a leaver, whose list is stale, takes no other leaver for ready', async () => {
-  await using world = new World()
-  const [stays, early, late] = (await world.deploy('web', ips(1, 3))) as [Pod, Pod, Pod]
-  await world.run(3000)
-  const { name } = late.local
-  void late.leave()
-  await world.until(() => early.member(name)?.state === 'leaving', { everyMs: 1 })
-  // As after its own leave, when its peers no longer gossip to it.
-  world.simulation.network.links.addRule(({ to, carries }) =>
-    to === '10.1.0.2' && carries === 'packet' ? 'drop' : 'pass',
-  )
-  await world.until(() => stays.member(name)?.state === 'left', { everyMs: 1 })
-  const pod = world.add('10.2.0.1')
-  for (const { local } of [stays, early]) await world.finish(pod.join([local.address]))
-  assert.equal(pod.member(name)?.state, 'leaving')
-  await world.finish(Promise.all([stays, early, late, pod].map((one) => one.destroy())))
+describe('D-52: a member that joins takes no leaver for ready', () => {
+  /** Starts three members, and lets the last one leave. The second never hears of that. */
+  async function leaveUnheard(world: World): Promise<[Pod, Pod, Pod]> {
+    const pods = (await world.deploy('web', ips(1, 3))) as [Pod, Pod, Pod]
+    await world.run(3000)
+    const { links } = world.simulation.network
+    links.addRule(({ from, to, carries }) =>
+      to === '10.1.0.2' && from !== '10.2.0.1' && carries === 'packet' ? 'drop' : 'pass',
+    )
+    void pods[2].leave()
+    await world.until(() => pods[0].member(pods[2].local.name)?.state === 'left', { everyMs: 1 })
+    return pods
+  }
+
+  it('if one of its seeds has left too, and missed that', async () => {
+    await using world = new World()
+    const [stays, unaware, leaver] = await leaveUnheard(world)
+    void unaware.leave()
+    await world.until(() => stays.member(unaware.local.name)?.state === 'left', { everyMs: 1 })
+    const pod = world.add('10.2.0.1')
+    for (const { local } of [stays, unaware]) await world.finish(pod.join([local.address]))
+    assert.equal(pod.member(leaver.local.name), undefined)
+    await world.finish(Promise.all([stays, unaware, leaver, pod].map((one) => one.destroy())))
+  })
+
+  it('if its only seed has missed the leave', async () => {
+    await using world = new World()
+    const [stays, unaware, leaver] = await leaveUnheard(world)
+    const pod = world.add('10.2.0.1')
+    await world.finish(pod.join([unaware.local.address]))
+    await world.run(20)
+    assert.equal(pod.member(leaver.local.name)?.isReady, false)
+    await world.finish(Promise.all([stays, unaware, leaver, pod].map((one) => one.destroy())))
+  })
 })
 
 it("a connection that opens late brings the current list, not one with a member that's left since", async () => {
