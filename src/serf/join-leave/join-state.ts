@@ -37,7 +37,7 @@ export function settleJoin(state: JoinLeaveState): void {
   if (joinState === 'unlisted' && isAccepted(state)) state.joinState = 'joined'
   if (joinState !== 'searching' || !swim.hasPeers() || timers.has('search')) return
   timers.set('search', now + SYNC_MS, () => {
-    const [peer] = swim.members.sample(1, (member) => member.status === 'alive' && member !== swim.self)
+    const peer = swim.anyPeer()
     if (peer !== undefined && state.leave === undefined) swim.pushPull(peer.address, true)
   })
 }
