@@ -425,14 +425,13 @@ describe('D-52: a member that joins takes no leaver for ready', () => {
     return pods
   }
 
-  it('if one of its seeds has left too, and missed that', async () => {
+  it('if it joins through a peer that knows of the leave, and then through one that has missed it', async () => {
     await using world = new World()
     const [stays, unaware, leaver] = await leaveUnheard(world)
-    void unaware.leave()
-    await world.until(() => stays.member(unaware.local.name)?.state === 'left', { everyMs: 1 })
     const pod = world.add('10.2.0.1')
     for (const { local } of [stays, unaware]) await world.finish(pod.join([local.address]))
-    assert.equal(pod.member(leaver.local.name), undefined)
+    await world.run(20)
+    assert.equal(pod.member(leaver.local.name)?.isReady, false)
     await world.finish(Promise.all([stays, unaware, leaver, pod].map((one) => one.destroy())))
   })
 
