@@ -246,31 +246,27 @@ describe('a member that sends an event before it has found its cluster', () => {
     assert.deepEqual(events, [['early'], ['early']])
   })
 
-  scenario(
-    'reaches the cluster if its seed is down, and a peer that has it as a seed finds it',
-    {},
-    async (cluster) => {
-      await cluster.start(3)
+  scenario('reaches the cluster if its seed is down, and a member of the cluster joins it', {}, async (cluster) => {
+    await cluster.start(3)
+    await cluster.settle()
+    for (const name of ['a', 'b', 'c']) await cluster.finish(cluster.member('m-1').sendEvent(name))
+    // After a restart, they ignore events in push/pulls that have the Lamport times of those three.
+    for (const name of ['m-1', 'm-2']) {
+      await cluster.leave(name)
+      await cluster.restart(name)
       await cluster.settle()
-      for (const name of ['a', 'b', 'c']) await cluster.finish(cluster.member('m-1').sendEvent(name))
-      // After a restart, they ignore events in push/pulls that have the Lamport times of those three.
-      for (const name of ['m-1', 'm-2']) {
-        await cluster.leave(name)
-        await cluster.restart(name)
-        await cluster.settle()
-      }
-      const events = ['m-1', 'm-2'].map((name) => received(cluster, name))
-      await cluster.leave('m-3')
-      await cluster.restart('m-3', { joins: false })
-      void cluster.member('m-3').sendEvent('early')
-      void cluster.member('m-3').join(['10.0.9.9'])
-      await cluster.finish(cluster.member('m-1').join([cluster.member('m-3').local.address]))
-      for (const ms of [2000, LONG_MS]) {
-        await cluster.run(ms)
-        assert.deepEqual(events, [['early'], ['early']])
-      }
-    },
-  )
+    }
+    const events = ['m-1', 'm-2'].map((name) => received(cluster, name))
+    await cluster.leave('m-3')
+    await cluster.restart('m-3', { joins: false })
+    void cluster.member('m-3').sendEvent('early')
+    void cluster.member('m-3').join(['10.0.9.9'])
+    await cluster.finish(cluster.member('m-1').join([cluster.member('m-3').local.address]))
+    for (const ms of [2000, LONG_MS]) {
+      await cluster.run(ms)
+      assert.deepEqual(events, [['early'], ['early']])
+    }
+  })
 
   scenario(
     'does not send it to a member that starts later, even if that one has sent more events',
