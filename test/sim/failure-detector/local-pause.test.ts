@@ -2,8 +2,8 @@
 // holds unread packets. The member must not suspect others because of its own pause.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { Cluster } from '../../../src/sim/cluster.ts'
+import { forEachSeed } from '../support/seeds.ts'
 
 const PAUSED = 'm-3'
 const PAUSES_MS = [2_000, 5_000, 20_000, 30_000]

@@ -1,9 +1,9 @@
 // Members that reach each other over UDP only, because a firewall drops TCP.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../../src/sim/cluster.ts'
-import type { Rule, Transmission } from '../../../../src/sim/links/links.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import type { Rule, Transmission } from '../../../src/sim/links/links.ts'
+import { forEachSeed } from '../support/seeds.ts'
 
 const WITHIN_MS = 150_000
 

@@ -1,9 +1,9 @@
 // A leave must only ever apply to the process that announced it, and must never look like a death.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { Attacker, addressOf } from '../support/attacker.ts'
+import { forEachSeed } from '../support/seeds.ts'
 
 const options = { secretKey: new Uint8Array(32).fill(1) }
 

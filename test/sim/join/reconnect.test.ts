@@ -2,9 +2,9 @@
 // (serf-behaviour §31).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { neverLaterThanMs } from '../../../sim/support/bounds.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { neverLaterThanMs } from '../support/bounds.ts'
+import { forEachSeed } from '../support/seeds.ts'
 
 const INTERVAL_MS = 30_000
 /** Enough for one push/pull, the broadcasts and refutations that follow in a cluster of six, and a probe of members
