@@ -4,12 +4,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { concat, utf8 } from '../../../src/base/bytes.ts'
 import type { StreamHandlers } from '../../../src/driver/host.ts'
-import type { MessagesSetup } from '../../../src/membership/connections/message-frames.ts'
 import { IncomingMessages } from '../../../src/membership/messages/incoming-messages.ts'
 import { OutgoingMessages } from '../../../src/membership/messages/outgoing-messages.ts'
 import { highestScores } from '../../../src/membership/ownership/key-owner.ts'
 import { decodePayload, encodePayload } from '../../../src/membership/payloads.ts'
 import { Readiness } from '../../../src/membership/readiness.ts'
+import type { Wiring } from '../../../src/membership/wiring.ts'
 import { nodeCipher } from '../../../src/node/cipher.ts'
 import { isFromCluster, SEARCHING_PAYLOAD } from '../../../src/serf/join-leave/join-state.ts'
 import { announcedBy, READY_TAG } from '../../../src/serf/members.ts'
@@ -98,8 +98,10 @@ describe("rollcall's additions to the wire", () => {
 
   it('a member that stops being ready sets the stored values of the tag', async () => {
     const values: unknown[] = []
-    const setup = { changed() {}, hasRunningTasks: () => true, abortTasks: async () => {} }
-    new Readiness({ ...setup, setTag: (value) => values.push(value) }).set({ isWanted: false })
+    const tags = { change: async ({ ready }: { ready: unknown }) => values.push(ready) }
+    const ownership = { tasks: { isAnyRunning: true, abort: async () => {} } }
+    const context = { tags, ownership, lifecycle: {}, log: { readinessChanged() {} } } as unknown as Wiring
+    new Readiness(context).set({ isWanted: false })
     await nextTurn()
     assert.deepEqual(
       values,
@@ -111,14 +113,14 @@ describe("rollcall's additions to the wire", () => {
 /** Sends the two messages of a conversation, and answers with the listener's stored frames. */
 async function playDialler(vector: Vector): Promise<void> {
   const { setup, stream, frames, assertWritten } = sideOf(vector, 'dialler')
-  const outgoing = new OutgoingMessages(setup, new IncomingMessages(setup))
+  const outgoing = new OutgoingMessages(setup)
   const [first, response, error] = frames
   const doubled = outgoing.send('web-2', 'double', 21, {})
   stream.receive(first!)
   await nextTurn()
   stream.receive(response!)
   assert.equal(await doubled, 42)
-  setup.opentelemetry = tracing({ inject: (_: unknown, headers: object) => Object.assign(headers, HEADERS) })
+  setup.options.opentelemetry = tracing({ inject: (_: unknown, headers: object) => Object.assign(headers, HEADERS) })
   const failed = outgoing.send('web-2', 'fail', 21, {})
   await nextTurn()
   stream.receive(error!)
@@ -131,7 +133,7 @@ async function playDialler(vector: Vector): Promise<void> {
 async function playListener(vector: Vector): Promise<void> {
   const { setup, stream, frames, assertWritten } = sideOf(vector, 'listener')
   const traces: unknown[] = []
-  setup.opentelemetry = tracing({ extract: (_: unknown, headers: object) => traces.push(headers) })
+  setup.options.opentelemetry = tracing({ extract: (_: unknown, headers: object) => traces.push(headers) })
   const incoming = new IncomingMessages(setup)
   incoming.add('double', (number, { from }) => from === 'web-1' && 2 * number)
   incoming.add('fail', () => Promise.reject(new Error('oops')))
@@ -165,13 +167,14 @@ function sideOf({ params, decoded }: Vector, role: StreamRole) {
       input() {},
       warn: (code: string) => assert.equal(code, 'message-failed'),
     },
-    serf: () => ({
+    options: {},
+    started: () => ({
       local: { name: role === 'dialler' ? 'web-1' : 'web-2' },
       member: () => ({}),
       swim: { members: { get: (name: string) => ({ name, address: PEER, status: 'alive', vsn: VSN }) } },
     }),
-    isClosed: () => false,
-  } as unknown as { -readonly [Key in keyof MessagesSetup]: MessagesSetup[Key] } & { isClosed(): boolean }
+    lifecycle: {},
+  } as unknown as Wiring & { options: { opentelemetry: unknown } }
   const own = conversation.filter(({ from }) => from === role).map(({ bytes }) => toHex(bytes))
   const frames = conversation.filter(({ from }) => from !== role).map(({ bytes }) => bytes)
   return { setup, stream, frames, assertWritten: () => assert.deepEqual(stream.written.map(toHex), own) }
@@ -180,7 +183,7 @@ function sideOf({ params, decoded }: Vector, role: StreamRole) {
 const HEADERS = { traceparent: '00-01' }
 
 /** As much of OpenTelemetry as a message uses. */
-function tracing(propagation: object): MessagesSetup['opentelemetry'] {
+function tracing(propagation: object): Wiring['options']['opentelemetry'] {
   const startActiveSpan = (...args: ((span: object) => unknown)[]) => args.at(-1)!({ setStatus() {}, end() {} })
   const trace = { getTracer: () => ({ startActiveSpan }) }
   return Object({ propagation, trace, context: { active() {} }, SpanKind: {}, SpanStatusCode: {} })
