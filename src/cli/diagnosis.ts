@@ -1,6 +1,6 @@
 // Decides which problems `rollcall members` reports, and contains the texts about them.
 
-import { isAliveOrSuspect } from '../serf/members.ts'
+import { isStaying } from '../serf/members.ts'
 import { type Address, isIpv4, sameEndpoint } from '../wire/address.ts'
 import type { ListedMember, MemberList, TcpFailure } from './client.ts'
 
@@ -165,7 +165,7 @@ function listProblem(list: MemberList, { name, address }: ListedMember): Problem
 }
 
 export function shouldAnswer(one: Contacted): boolean {
-  return isAliveOrSuspect(one.member) || hasAck(one)
+  return isStaying(one.member) || hasAck(one)
 }
 
 export function hasAck({ udpMs }: Contacted): boolean {

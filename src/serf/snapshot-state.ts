@@ -4,11 +4,11 @@ import { dropOldest } from './files/snapshot.ts'
 import type { SerfState } from './serf-state.ts'
 
 export function snapshotText({ name, swim, members, clock, events, queries, leave, lastRun }: SerfState): string {
-  const hasJoined = events.old.joinedAt !== undefined
-  const alive = new Map(hasJoined ? [] : lastRun.alive)
+  const hasFoundPeer = events.old.joinedAt !== undefined
+  const alive = new Map(hasFoundPeer ? [] : lastRun.alive)
   // If the whole cluster has restarted, the first members that this member finds do not know all others yet. So the
   // members of the last run are kept as dead members.
-  const deadOrLeft = new Map([...lastRun.deadOrLeft, ...(hasJoined ? lastRun.alive : [])])
+  const deadOrLeft = new Map([...lastRun.deadOrLeft, ...(hasFoundPeer ? lastRun.alive : [])])
   const records = [...members.records()].sort((one, other) => one.deadOrLeftAt - other.deadOrLeftAt)
   for (const { status, swim: member } of records) {
     alive.delete(member.name)
@@ -29,7 +29,7 @@ export function snapshotText({ name, swim, members, clock, events, queries, leav
   // Until this member has found another member, the times of the last run are kept, because this member has missed all
   // later events. A clock shows the time of the next message, which is one more than the highest time seen. For user
   // events, only the times of received events count, because this member must still accept the others after a restart.
-  const times = hasJoined
+  const times = hasFoundPeer
     ? [clock.time - 1, events.highestTime, queries.clock.time - 1]
     : [lastRun.clock, lastRun.eventClock, lastRun.queryClock]
   lines.push(`clock: ${times[0]}`, `event-clock: ${times[1]}`, `query-clock: ${times[2]}`, '')
