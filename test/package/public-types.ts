@@ -11,7 +11,7 @@ export const STORED_TYPES: string = join(ROOT, 'test/package/public-types.txt')
 /** Returns the bundled declarations in `dist` without comments, and sorted, so that moving one changes nothing. */
 export function publicTypes(dist: string): string {
   const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind.LineFeed })
-  const files = readdirSync(dist).filter((name) => name.endsWith('.d.ts'))
+  const files = readdirSync(dist).filter((name) => name.endsWith('.d.cts'))
   const reports = files.sort().map((name) => {
     const file = ts.createSourceFile(name, readFileSync(join(dist, name), 'utf8'), ts.ScriptTarget.Latest, true)
     const statements = file.statements.map((node) => printer.printNode(ts.EmitHint.Unspecified, node, file))

@@ -2,6 +2,8 @@
 // anything does not work.
 exports.smoke = async (Membership, Cluster) => {
   process.exitCode = 1 // in case the process ends before the last line
+  if (Membership !== require('rollcall').Membership || Cluster !== require('rollcall/sim').Cluster)
+    throw new Error('smoke test: import and require give different classes')
   const options = { bind: '127.0.0.1:0', profile: 'local', probeTimeoutMs: 900, secretKey: 'cm9sbGNhbGwtc21va2UtMQ==' }
   const one = new Membership({ ...options, name: 'one' })
   const two = new Membership({ ...options, name: 'two' })
