@@ -52,12 +52,13 @@ describe('node/resolve.ts', () => {
   it('a signal that is aborted during the lookup rejects, and a later result is ignored', async () => {
     for (const succeeds of [true, false]) {
       const controller = new AbortController()
-      let finish = () => {}
+      let finish = (): void => assert.fail('the lookup never started')
       const slow = () =>
         new Promise<readonly { address: string }[]>((resolve, reject) => {
           finish = () => (succeeds ? resolve([]) : reject(new Error('late')))
         })
       const resolving = resolveName('seeds.test', controller.signal, slow)
+      await new Promise(setImmediate)
       const reason = new Error('aborted')
       controller.abort(reason)
       await assert.rejects(resolving, reason)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { isIPv6 } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import {
@@ -114,12 +114,21 @@ describe('IP addresses', () => {
   })
 
   it('arbitrary text never causes an error, and is only parsed if it is an IP address', () => {
+    // Random strings are never addresses, so most inputs are addresses with a small edit.
+    const edited = fc
+      .tuple(fc.oneof(fc.ipV4(), fc.ipV6()), fc.nat(40), fc.nat(2), fc.stringMatching(/^[\da-gx:.% ]{0,2}$/))
+      .map(([ip, at, removed, added]) => ip.slice(0, at) + added + ip.slice(at + removed))
+    const lengths = new Set<number>()
     fc.assert(
-      fc.property(fc.string(), (text) => {
+      fc.property(fc.oneof(fc.string(), edited, edited), (text) => {
         const ip = parseIp(text)
-        if (ip?.length === 16) assert.ok(isIPv6(text))
+        if (ip === undefined) return
+        assert.ok(ip.length === 16 ? isIPv6(text) : isIP(text))
+        lengths.add(ip.length)
       }),
+      { numRuns: 1000 },
     )
+    assert.deepEqual(lengths, new Set([4, 16]))
   })
 
   it('seeds are parsed as in Serf', () => {

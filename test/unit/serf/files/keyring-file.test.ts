@@ -61,6 +61,7 @@ describe('a keyring file', () => {
       fc.json(),
       fc.string(),
       fc.array(fc.base64String()).map((list) => JSON.stringify(list)),
+      keys.map((list) => JSON.stringify(list.map((bytes) => Buffer.from(bytes).toString('base64')))),
     )
     fc.assert(
       fc.property(fc.oneof(texts.map(utf8), fc.uint8Array()), (bytes) => {

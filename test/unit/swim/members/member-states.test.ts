@@ -161,29 +161,41 @@ describe('properties of random message sequences', () => {
     })
 
   it('an incarnation falls only if another address takes over the name', () => {
+    let moves = 0
+    /** Runs `change`, and checks what it did to each member. */
+    function check({ swim }: Bench, change: () => void): void {
+      const members = ['m1', 'm2', 'm3'].map((name) => ({ ...swim.members.get(name)! }))
+      const pinged = new Set(swim.state.takeovers.keys())
+      change()
+      for (const before of members) {
+        const after = swim.members.get(before.name)!
+        const isTakenOver = after.address.key !== before.address.key
+        if (isTakenOver) moves++
+        if (isTakenOver) assert.ok(pinged.has(before.name), 'a name moves only after pings to its owner')
+        else assert.ok(after.incarnation >= before.incarnation)
+        if (before.status === 'dead' && after.status === 'alive' && !isTakenOver) {
+          assert.ok(after.incarnation > before.incarnation, 'no return from dead at the same incarnation')
+        }
+        assert.equal(after.suspicion !== undefined, after.status === 'suspect')
+      }
+    }
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+      fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const made = bench(5, { gossipToTheDeadMs: 86_400_000 })
         for (const { message, waitMs } of steps) {
-          made.advanceTo(made.now + waitMs)
-          const before = { ...made.swim.members.get(message.node)! }
-          const isOwnerPinged = made.swim.state.takeovers.has(message.node)
-          made.learn(message)
-          const after = made.swim.members.get(message.node)!
-          const isTakenOver = after.address.key !== before.address.key
-          if (isTakenOver) assert.ok(isOwnerPinged, 'a name moves only after pings to its owner')
-          else assert.ok(after.incarnation >= before.incarnation)
-          if (before.status === 'dead' && after.status === 'alive' && !isTakenOver) {
-            assert.ok(after.incarnation > before.incarnation, 'no return from dead at the same incarnation')
-          }
-          assert.equal(after.suspicion !== undefined, after.status === 'suspect')
+          // A name moves while time passes, when the last ping to its owner times out.
+          check(made, () => made.advanceTo(made.now + waitMs))
+          check(made, () => made.learn(message))
         }
       }),
       { numRuns: 300 },
     )
+    assert.ok(moves > 0, 'no name moved')
   })
 
   it('for each member, joined alternates with dead or left, and nothing else is reported in between', () => {
+    // Random steps rarely refute a suspicion in time.
+    const refuted = [alive('m2', 1), suspect('m2', 1), alive('m2', 2)]
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const made = new Bench()
@@ -206,7 +218,7 @@ describe('properties of random message sequences', () => {
           if (type !== 'updated') isSuspect.set(name, type === 'suspected')
         }
       }),
-      { numRuns: 300 },
+      { numRuns: 300, examples: [[refuted.map((message) => ({ message, waitMs: 0 as const }))]] },
     )
   })
 })
