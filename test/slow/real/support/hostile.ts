@@ -88,7 +88,7 @@ export class AttackedMember {
       const { late, ...outcome } = await this.#attack(attack)
       if (late === undefined) return outcome
       assert.ok(left > 0, late)
-      console.error(`repeats the attack: ${late}`)
+      console.error(`${left === MAX_ATTEMPTS - 1 ? 'FIRST' : 'ANOTHER'} ATTEMPT FAILED, trying again: ${late}`)
     }
   }
 
