@@ -1,5 +1,5 @@
 // Compares a mass join with Serf's: all members are in one process, and join the first one at the same time. Measures
-// the time and processor time until all know all, and what the first ten seconds cost. The exit code is 1 if rollcall
+// the time and processor time until all know all, and what the first ten seconds cost. The exit code is 2 if rollcall
 // takes more of either until all know all, in any trial. Needs Linux, root, `go`, `ip` and `iptables`.
 //
 //   npm run bench bench/join.ts                          100 members, 5 trials
@@ -30,7 +30,7 @@ for (let trial = 1; trial <= Number(values.trials); trial++) {
   trials.push({ ours, theirs })
   print(`${trial}: Serf`, theirs)
   print(`${trial}: rollcall`, ours)
-  if (![0, 1].every((column) => ours[column]! <= theirs[column]! && Number.isFinite(ours[column]))) process.exitCode = 1
+  if (![0, 1].every((column) => ours[column]! <= theirs[column]! && Number.isFinite(ours[column]))) process.exitCode = 2
 }
 const ratioOf = (column: number): string =>
   (median(trials.map(({ ours }) => ours[column]!)) / median(trials.map(({ theirs }) => theirs[column]!))).toFixed(2)

@@ -1,0 +1,48 @@
+// Runs each benchmark once at its smallest size, to show that it still works. Its figures aren't checked.
+import assert from 'node:assert/strict'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { ROOT, run } from '../package/built.ts'
+
+/** The arguments of each run. The first ones take longest, and mostly wait. */
+const RUNS = [
+  'steady.ts --sizes 3 --window 1',
+  'faults.ts --members 3 --minutes 0.01',
+  'messages.ts',
+  'crash.ts --processes 2 --machines 2x1 --simulated 3 --rounds 1',
+  'join.ts --members 3 --trials 1',
+  'memory.ts --processes 1 --seconds 10',
+  'capacity.ts --members 10 --seeds 1',
+  'codec.ts',
+  'events.ts --members 3',
+  'events.ts --real 1',
+  'lifeguard.ts --members 8 --seeds 1',
+  'merge.ts --members 1000',
+  'ownership.ts --seeds 1',
+  'packets.ts --members 100',
+  'sim.ts --members 3 --seconds 1',
+  'start.ts',
+  'swim.ts --members 8 --trials 1',
+  'tuning.ts --seeds 1',
+]
+/** Two modules that benchmarks import, and a program that overwrites docs/pictures. */
+const NOT_BENCHMARKS = ['built.ts', 'detectors.ts', 'pictures.ts']
+/** The exit code of a benchmark that ran to its end, but missed its target. Such a short run can do that by chance. */
+const MISSED_TARGET = 2
+
+describe('benchmarks', { concurrency: 3 }, () => {
+  it('each file in bench/ is listed here', () => {
+    const files = readdirSync(join(ROOT, 'bench')).filter((name) => name.includes('.'))
+    assert.deepEqual(new Set([...RUNS.map((line) => line.split(' ')[0]), ...NOT_BENCHMARKS]), new Set(files))
+  })
+
+  for (const line of RUNS) {
+    it(line, async () => {
+      const args = ['--expose-gc', '--import', 'tsx', ...`bench/${line}`.split(' ')]
+      const { code, output } = await run(process.execPath, args, ROOT)
+      assert.ok(code === 0 || code === MISSED_TARGET, `exit code ${code}\n${output}`)
+      assert.match(output, /\d/)
+    })
+  }
+})
