@@ -34,7 +34,10 @@ export function endSearch(state: JoinLeaveState): void {
 /** Call this after each input. */
 export function settleJoin(state: JoinLeaveState): void {
   const { joinState, swim, timers, now } = state
-  if (joinState === 'unlisted' && isAccepted(state)) state.joinState = 'joined'
+  if (joinState === 'unlisted' && isAccepted(state)) {
+    state.joinState = 'joined'
+    state.outbox.notify({ type: 'joined' })
+  }
   if (joinState !== 'searching' || !swim.hasPeers() || timers.has('search')) return
   timers.set('search', now + SYNC_MS, () => {
     const peer = swim.anyPeer()
