@@ -96,17 +96,28 @@ describe('a range of ports', () => {
 
   it('each process has a name and a snapshot of its own, and finds the others after a restart', async () => {
     const { simulation, machines, members, start, close } = setUp()
-    await start('a', ['a'], 'web')
-    await start('a', ['a'], 'web')
+    await start('a', ['a'])
+    await start('a', ['a'])
     await simulation.run(2000)
     await close()
     members.length = 0
     const { disk } = machines.a
     const isThere = ['/state', '/state.7946', '/state.7947'].map((path) => disk.content(path) !== undefined)
     assert.deepEqual(isThere, [false, true, true])
-    assert.equal((await start('a', [], 'web')).member.local.name, 'web-7946')
-    assert.equal((await start('a', [], 'web')).member.local.name, 'web-7947')
+    assert.equal((await start('a', [])).member.local.name, 'a-7946')
+    assert.equal((await start('a', [])).member.local.name, 'a-7947')
     await simulation.until(() => members.every(({ size }) => size === 2))
+    await close()
+  })
+
+  it('never changes an explicit name, and tells a second process with that name to leave it out', async () => {
+    const { simulation, start, close } = setUp()
+    const { member: first } = await start('a', ['a'], 'node1')
+    const { member: second } = await start('a', ['a'], 'node2')
+    second.onMessage('name', () => second.local.name)
+    assert.equal(await simulation.finish(first.send('node2', 'name')), 'node2')
+    const message = /"node2" is already used .* With a port range, leave out the name option/
+    await assert.rejects(start('a', ['a'], 'node2'), { name: 'NameConflictError', message })
     await close()
   })
 
