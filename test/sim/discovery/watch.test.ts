@@ -172,3 +172,17 @@ describe('a change of tags during 0.8 s without network', () => {
       }
     })
 })
+
+it('join takes a single seed, watch needs no filter, and send takes the member that watch reports', async () => {
+  await using cluster = new Cluster({ seed: 1 })
+  await cluster.start(1)
+  cluster.member('m-1').onMessage('hello', (_, { from }) => `hello ${from}`)
+  const host = cluster.simulation.host(cluster.simulation.machine('new', '10.0.9.1'))
+  const member = new Membership({ name: 'new', bind: '10.0.9.1:7946', host })
+  const responses: Promise<unknown>[] = []
+  member.watch(({ added }) => responses.push(...added.map((peer) => member.send(peer, 'hello'))))
+  await cluster.finish(member.join('10.0.0.1'))
+  assert.deepEqual(await cluster.finish(Promise.all(responses)), ['hello new'])
+  await assert.rejects(member.send(undefined as never, 'hello'), { name: 'OptionsError', option: 'to' })
+  await cluster.finish(member.destroy())
+})

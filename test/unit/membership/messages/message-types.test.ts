@@ -25,6 +25,8 @@ async function typed(cluster: Membership<Messages>): Promise<void> {
   void cluster.send('web-2', 'users', 42)
   // @ts-expect-error a wrong payload
   void cluster.send('web-2', 'user', '42')
+  // @ts-expect-error a wrong payload for a member
+  void cluster.send(cluster.local, 'user', '42')
   // @ts-expect-error a missing payload
   void cluster.sendToAll('user')
   // @ts-expect-error a wrong response
