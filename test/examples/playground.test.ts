@@ -1,6 +1,7 @@
 // examples/playground in a real browser. Needs `chromium`.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
@@ -26,6 +27,21 @@ test('another instance runs the job after a kill, and two after a split', { time
 
   await replay.evaluate(`document.querySelector('#split').click()`)
   await shown(replay, /^The network is split\. web-\d and web-\d each run the job\.$/)
+})
+
+test('without the site, the logo loads and links to the README', { timeout: 300_000 }, async (t) => {
+  const [url, file] = await startPlayground(t)
+  const open = await startBrowser(t)
+  for (const address of [url, pathToFileURL(file).href]) {
+    const page = await open(address)
+    await shown(page, /runs the job/)
+    assert.ok(await page.evaluate(`document.querySelector('header img').naturalWidth`))
+    const link = new URL(String(await page.evaluate(`document.querySelector('header a').href`)))
+    await page.send('Page.close')
+    if (link.protocol === 'https:') continue // package.json lists a home page
+    const text = link.protocol === 'file:' ? readFileSync(link, 'utf8') : await (await fetch(link)).text()
+    assert.match(text, /^# rollcall/)
+  }
 })
 
 /** Waits until the sentence of the page matches. */
