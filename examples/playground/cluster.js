@@ -12,7 +12,10 @@ const READY_MS = 4_000
 const LEAD_MS = 2_500
 /** Presses after this time are ignored, because a replay has to fast-forward to the first one. */
 const LONGEST_REPLAY_MS = 3_600_000
+const MEMBER_EVENTS = ['join', 'suspect', 'recover', 'dead', 'leaving', 'left', 'update', 'reap']
 
+/** The member events that the page hasn't shown yet. */
+export const events = []
 /** The instances that ran the job when it was last due. */
 export const owners = new Set()
 /** For each second, the instances that ran the job. */
@@ -40,6 +43,9 @@ const program = document.querySelector('#program').textContent
 const runProgram = new Function('Membership', 'addresses', 'setInterval', 'runJob', `(async () => {${program}})()`)
 
 function startInstance({ name, membership, clock }) {
+  for (const suffix of MEMBER_EVENTS) {
+    membership.on(`member-${suffix}`, ({ type, member }) => events.push({ at: sim.now, name, type, peer: member.name }))
+  }
   function Membership() {
     return membership
   }

@@ -1,11 +1,25 @@
 // Renders the cluster from cluster.js. The page's buttons call `press`.
-import { busy, currentSecond, link, NAMES, owners, press, runs, sentences, sim, splitAt, start } from './cluster.js'
+import {
+  busy,
+  currentSecond,
+  events,
+  link,
+  NAMES,
+  owners,
+  press,
+  runs,
+  sentences,
+  sim,
+  splitAt,
+  start,
+} from './cluster.js'
 
 /** Each instance's position, as a percentage of the width and height. */
 const PLACES = { 'web-1': [27, 13], 'web-2': [73, 13], 'web-3': [83, 52], 'web-4': [50, 87], 'web-5': [17, 52] }
 /** For each value of `splitAt`, the line between the two sides. */
 const CUTS = ['', 'M0 33H50V0', 'M0 33H100', 'M0 33H50V70H100', 'M0 33H50V70H0']
 const SHOWN_SECONDS = 20
+const SHOWN_EVENTS = 40
 /** How long a packet's animation lasts. On the simulated network it takes under a millisecond. */
 const PACKET_MS = 600
 /** The time between simulation steps. Shorter steps would use more CPU. */
@@ -70,6 +84,7 @@ function draw() {
   set(find('#owner'), 'textContent', owner)
   find('path').setAttribute('d', CUTS[splitAt])
   set(find('#split'), 'textContent', splitAt > 0 ? 'Connect the network' : 'Split the network')
+  for (const memberEvent of events.splice(0)) drawEvent(memberEvent)
   for (const { from, to } of packets.splice(0)) drawPacket(from, to)
   for (const packet of document.querySelectorAll('.packet')) {
     if (!sim.names.includes(packet.dataset.to)) packet.remove()
@@ -80,6 +95,16 @@ function draw() {
 /** Sets a property only if it changed, because screen readers announce every update. */
 function set(element, property, value) {
   if (element[property] !== value) element[property] = value
+}
+
+function drawEvent({ at, name, type, peer }) {
+  const list = find('#log > div')
+  const time = `<span class="quiet">${(at / 1000).toFixed(2).padStart(6)} s</span>`
+  list.insertAdjacentHTML(
+    'beforeend',
+    `<div>${time}  ${name} got <b class="${type}">${type.padEnd(14)}</b> ${peer}</div>`,
+  )
+  if (list.children.length > SHOWN_EVENTS) list.firstElementChild.remove()
 }
 
 function drawPacket(from, to) {

@@ -11,6 +11,7 @@ import { examplesPlace } from './support.ts'
 /** Takes at least 100 seconds. */
 const MAX_CHECKS = 2_000
 const SENTENCE = `document.querySelector('[aria-live]')?.innerText.replaceAll('\u2011', '-')`
+const EVENTS = `document.querySelector('[role=log]')?.innerText`
 
 test('another instance runs the job after a kill, and two after a split', { timeout: 300_000 }, async (t) => {
   const [url, file] = await startPlayground(t)
@@ -29,6 +30,24 @@ test('another instance runs the job after a kill, and two after a split', { time
   await shown(replay, /^The network is split\. web-\d and web-\d each run the job\.$/)
 })
 
+test('lists the last 40 member events, and which instance got each', { timeout: 300_000 }, async (t) => {
+  const [url] = await startPlayground(t)
+  const open = await startBrowser(t)
+  const page = await open(`${url}#seed=7`)
+  const press = (button: string) => page.evaluate(`document.querySelector('[value="${button}"]').click()`)
+  await shown(page, /web-1 got member-join +web-2/, EVENTS)
+  await press('kill web-2')
+  for (const peer of [1, 3, 4, 5]) await shown(page, new RegExp(`web-${peer} got member-dead +web-2`), EVENTS)
+  await press('kill web-2') // restarts it
+  await shown(page, /member-dead +web-2.*web-1 got member-join +web-2/s, EVENTS)
+  await press('split')
+  await shown(page, /web-1 got member-suspect web-5.*web-1 got member-dead +web-5/s, EVENTS)
+  await shown(page, /^40$/, `document.querySelectorAll('[role=log] b').length`)
+  await press('split') // heals it
+  await shown(page, /member-dead +web-5.*web-1 got member-join +web-5/s, EVENTS)
+  assert.equal(await page.evaluate(`document.querySelectorAll('[role=log] b').length`), 40)
+})
+
 test('without the site, the logo loads and links to the README', { timeout: 300_000 }, async (t) => {
   const [url, file] = await startPlayground(t)
   const open = await startBrowser(t)
@@ -44,11 +63,11 @@ test('without the site, the logo loads and links to the README', { timeout: 300_
   }
 })
 
-/** Waits until the sentence of the page matches. */
-async function shown(page: Page, pattern: RegExp): Promise<RegExpExecArray> {
+/** Waits until the page's sentence, or another expression, matches. */
+async function shown(page: Page, pattern: RegExp, expression = SENTENCE): Promise<RegExpExecArray> {
   let sentence = ''
   for (let check = 0; check < MAX_CHECKS; check++) {
-    sentence = String(await page.evaluate(SENTENCE))
+    sentence = String(await page.evaluate(expression))
     const match = pattern.exec(sentence)
     if (match !== null) return match
     await wait(50)
