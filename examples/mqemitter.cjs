@@ -1,0 +1,25 @@
+// An mqemitter whose messages reach every instance of your service, for Aedes and Mercurius. Copy this file into your
+// app. docs/recipes/mqemitter.md shows how to use it.
+const MQEmitter = require('mqemitter')
+
+/** Creates an emitter on a `Membership`. Give each emitter of a member its own `name`. Other options go to mqemitter. */
+exports.clusterEmitter = (cluster, { name = 'mqemitter', ...options } = {}) => {
+  const emitter = MQEmitter(options)
+  const emitLocally = emitter.emit.bind(emitter)
+  // The handler stays after close(), or each message from a peer would cause a warning until this member has left.
+  cluster.onMessage(name, (message) => new Promise((resolve) => emitLocally(message, () => resolve())))
+
+  async function broadcast(message) {
+    const results = await cluster.sendToAll(name, message)
+    // A failed peer mustn't fail the publisher, and a message that has timed out is still delivered.
+    const { error } = results.find(({ member }) => member.name === cluster.local.name) ?? {}
+    if (error && error.code !== 'ERR_TIMEOUT') throw error
+  }
+
+  emitter.emit = (message, done = () => {}) => {
+    if (emitter.closed) return emitLocally(message, done) // calls back with an error
+    broadcast(message).then(() => done(), done)
+    return emitter
+  }
+  return emitter
+}
