@@ -44,3 +44,25 @@ test('D-12: a running member keeps its name although an attacker lists other mem
   }
   await cluster.close()
 })
+
+for (const kind of ['leave', 'death'])
+  test(`D-12: a member that's blocked for a second keeps its name after a forged ${kind}`, async () => {
+    await using cluster = new Cluster({ seed: 1 })
+    await cluster.start(16)
+    await cluster.settle()
+    const attacker = await Attacker.start(cluster, { onMessage: ackPings })
+    const others = cluster.names.filter((name) => name !== 'm-2')
+    const targets = others.map((name) => addressOf(cluster, name))
+    cluster.pause('m-2')
+    cluster.at(cluster.now + 1100, () => cluster.resume('m-2'))
+    for (const to of kind === 'leave' ? targets : [])
+      attacker.sendSerf([{ type: 'leave', lamportTime: 500, node: 'm-2', prune: false }], to)
+    await cluster.run(5)
+    const from = kind === 'leave' ? 'm-2' : 'm-1'
+    for (const to of targets) attacker.send([{ type: 'dead', node: 'm-2', from, incarnation: 50 }], to)
+    for (let incarnation = 60; incarnation < 100; incarnation++) {
+      for (const to of targets) attacker.send([attacker.alive('m-2', { incarnation })], to)
+      await cluster.run(100)
+      for (const name of others) assert.equal(cluster.member(name).member('m-2')?.address, '10.0.0.2:7946')
+    }
+  })

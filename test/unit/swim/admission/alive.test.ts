@@ -147,7 +147,7 @@ describe('serf-behaviour §4.1: names and addresses', () => {
     made.drain()
     made.learn(elsewhere(1))
     assert.equal(made.status('m2'), 'left', 'its old address is pinged first')
-    made.advanceTo(800)
+    made.advanceTo(1700)
     const member = made.swim.members.get('m2')
     assert.deepEqual([member?.status, member?.incarnation, member?.address.key], ['alive', 1, '10.0.0.77:7946'])
     assert.deepEqual(made.delegate.take(), ['joined m2'])

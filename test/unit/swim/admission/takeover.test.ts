@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { MAX_TAKEOVERS } from '../../../../src/swim/admission/takeover.ts'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
 import type { Alive } from '../../../../src/wire/types.ts'
-import { alive, at, type Bench, bench, dead, decodeStream, metaOf, suspect } from '../support.ts'
+import { alive, at, type Bench, bench, dead, decodeStream, left, metaOf, suspect } from '../support.ts'
 
 /** When the last ping has no ack. */
 const END_MS = 1700
@@ -50,6 +50,21 @@ describe('an alive message with another address', () => {
       assert.equal(made.swim.members.get('m2')?.address.key, '10.0.0.77:7946')
       assert.deepEqual(made.delegate.take(), status === 'alive' ? ['dead m2', 'joined m2'] : ['joined m2'])
       assert.deepEqual(made.takeBroadcasts(), [elsewhere(1)], 'the dead message is not broadcast')
+    }
+  })
+
+  it('counts the time since the name owner died or left toward the pings, and needs none afterwards', () => {
+    for (const message of [dead, left]) {
+      for (const claimedAt of [1000, END_MS]) {
+        const made = quietBench()
+        made.learn(message('m2', 1))
+        const endedAt = made.now
+        made.advanceTo(endedAt + claimedAt)
+        claim(made, elsewhere(2))
+        assert.equal(made.status('m2') === 'alive', claimedAt === END_MS)
+        made.advanceTo(endedAt + END_MS + 1)
+        assert.deepEqual([made.status('m2'), made.swim.members.get('m2')?.address.key], ['alive', '10.0.0.77:7946'])
+      }
     }
   })
 
