@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
-import { at, Bench, indirectPing, ping, source, suspect } from '../support.ts'
+import { at, Bench, indirectPing, left, ping, source, suspect } from '../support.ts'
 
 const REQUESTER = at(50)
 
@@ -216,4 +216,20 @@ describe('serf-behaviour §5.3: indirect pings', () => {
     made.advanceTo(900)
     assert.deepEqual(made.effects(), [])
   })
+})
+
+it('D-6: a helper responds with the leave of the target, but not if the request is for a successor elsewhere', () => {
+  for (const [target, expected] of [
+    [at(3).ip, [left('m3', 4)]],
+    [at(77).ip, []],
+  ] as const) {
+    const made = new Bench({ gossipIntervalMs: 0 })
+    made.know(3)
+    made.learn(left('m3', 4))
+    made.takeBroadcasts()
+    made.drain()
+    made.receiveFrom(REQUESTER, indirectPing('m3', 700, { target }))
+    const responses = made.packets().flatMap(({ to, messages }) => (to.host === target.join('.') ? [] : messages))
+    assert.deepEqual(responses, expected)
+  }
 })
