@@ -50,6 +50,14 @@ const FAULTS: Record<string, (cluster: Cluster<ReplicatedSet>) => Promise<void>>
     await cluster.run(20_000)
     cluster.heal()
   },
+  async 'an outage that maxOutageMs rides out'(cluster) {
+    cluster.partition([NAMES.slice(0, 1), NAMES.slice(1)])
+    await cluster.run(14_000)
+    cluster.heal()
+    await cluster.run(5000)
+    const types = new Set(cluster.events.map(({ type }) => type))
+    assert.deepEqual([types.has('member-recover'), types.has('member-dead')], [true, false])
+  },
   async 'a firewall that rejects TCP, which causes no member event'(cluster) {
     const undo = cluster.simulation.network.links.addRule(({ carries }) => (carries === 'stream' ? 'drop' : 'pass'))
     await cluster.run(20_000)
@@ -63,7 +71,8 @@ it('the replicated set has at most 40 lines', () => {
 
 for (const [what, fault] of Object.entries(FAULTS))
   it(`the replicated set loses nothing in ${what}`, async () => {
-    const cluster = new Cluster({ seed: 1, service, transcript: 'off' })
+    const options = what.includes('maxOutageMs') ? { maxOutageMs: 20_000 } : {}
+    const cluster = new Cluster({ seed: 1, service, options, transcript: 'off' })
     await cluster.start(NAMES)
     const written: { readonly item: string; readonly at: number; readonly writer: Membership }[] = []
     const lastSeen = new Map<Membership, number>()

@@ -1,5 +1,6 @@
 // What peers report when a leave or a move to a new address meets a crash, a hang or an outage.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { ips, type Pod, World } from '../join/support.ts'
 import { seeds } from '../support/seeds.ts'
@@ -105,4 +106,60 @@ describe('a member that leaves', () => {
       assert.deepEqual(new Set(stories()), new Set(['left']), `seed ${seed}`)
     }
   })
+
+  it("D-52: isn't listed by a newcomer if one seed knows of the leave, although another seed doesn't", async () => {
+    for (const seed of seeds(3)) {
+      const { world, pod, peers } = await start(seed)
+      const [stale, informed] = peers as [Pod, Pod]
+      for (const other of [pod, ...peers]) cutOff(world, stale, other)
+      await world.finish(pod.leave())
+      world.simulation.network.links.addRule(({ from }) => (from === stale.local.host ? { delayMs: 20 } : 'pass'))
+      const newcomer = world.add('10.2.0.1')
+      const joined: string[] = []
+      newcomer.on('member-join', ({ member }) => joined.push(member.name))
+      assert.equal(stale.member(NAME)?.state === 'alive' || stale.member(NAME)?.state === 'suspect', true)
+      await world.finish(newcomer.join([informed.local.address, stale.local.address]))
+      await world.run(2000)
+      assert.deepEqual(joined.sort(), ['web-1', 'web-2', 'web-4', 'web-5'], `seed ${seed}`)
+    }
+  })
+})
+
+it('members that are force-replaced together run tasks twice for a while, but not for good', async (t) => {
+  const overlapsMs: number[] = []
+  for (const seed of seeds(3)) {
+    const { world, pod, peers } = await start(seed)
+    const running = new Map<string, number>()
+    const runTasks = (member: Pod): void => {
+      for (const key of 'abcdefghijklmnopqrst')
+        member.whileOwner(key, async (signal) => {
+          running.set(key, (running.get(key) ?? 0) + 1)
+          await once(signal, 'abort')
+          running.set(key, (running.get(key) as number) - 1)
+        })
+    }
+    for (const member of [pod, ...peers]) runTasks(member)
+    const replaced = [pod, ...peers.slice(0, 2)]
+    for (const old of replaced) {
+      old.onMessage('slow', () => world.sleep(5000))
+      void peers[3]?.send(old.local.name, 'slow')
+    }
+    await world.run(2000)
+    for (const old of replaced) void old.leave().then(() => (old.host.machine.isUp = false))
+    const addresses = [...ips(2, 3), ...peers.slice(2).map(({ local }) => local.host)]
+    for (const [at, old] of replaced.entries()) {
+      const successor = world.add(addresses[at] as string, { name: old.local.name })
+      runTasks(successor)
+      void successor.join(addresses)
+    }
+    const startedAt = world.now
+    let overlapMs = 0
+    while (world.now - startedAt < 80_000) {
+      await world.run(500)
+      if (Math.max(...running.values()) > 1) overlapMs += 500
+    }
+    assert.deepEqual(new Set(running.values()), new Set([1]))
+    overlapsMs.push(overlapMs)
+  }
+  t.diagnostic(`tasks ran twice for ${overlapsMs.join(', ')} ms`)
 })
