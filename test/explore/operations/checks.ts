@@ -1,0 +1,231 @@
+// Checks through the public API what the docs promise during an everyday operation:
+//
+//   member events     each peer joins once, and has left or is dead soon after it exits, whichever is true
+//   warnings          there are none
+//   watch             lists each ready peer, and none whose port is closed
+//   ownership         each key has one owner, and each task runs once
+//   messages          a message to a peer that `watch` lists gets a response, and each user event arrives once
+import type { Member } from '../../../src/index.ts'
+import type { Simulation } from '../../../src/sim/simulation.ts'
+import { type Instance, TASKS } from './instance.ts'
+import type { Problem } from './problems.ts'
+
+const EVENTS = 'wrong or late member events'
+const OTHER = 'other broken promises'
+
+/** For how many milliseconds each of these may last, and the page that says so. */
+const LIMITS = {
+  'still lists a peer that has exited': 3000, // limits.md: a leave takes about a second, or one more probe
+  'watches a leaver whose port is closed': 0, // graceful-shutdown.md
+  'watches a crashed peer': 1000, // failure-detection.md
+  "doesn't watch a ready peer": 1000, // limits.md: about half a second after a join
+  'shares keys with': 1000, // the same
+  'leaves keys to a peer that owns none': 1000, // ownership.md: about 0.1 s after a crash
+  'runs twice': 1000, // limits.md: about half a second after a join
+  'runs nowhere': 2500, // ownership.md: 1 to 2 s after the last change
+  "isn't ready": 5000, // failure-detection.md: about 2 s at a new address
+  'is still leaving': 6000, // graceful-shutdown.md: about 3 s
+  'lacks a user event': 45_000, // limits.md: usually within half a minute
+}
+
+/** Something that's wrong now, but is only a problem if it lasts. */
+type Lapse = [who: Instance | string, what: keyof typeof LIMITS, about?: Instance | string]
+
+type EventType = (typeof EVENT_TYPES)[number]
+const EVENT_TYPES = ['join', 'suspect', 'recover', 'dead', 'leaving', 'left'] as const
+
+/** What one instance has been told. */
+interface View {
+  readonly instance: Instance
+  /** The peers between their `member-join` and their `member-left` or `member-dead`. */
+  readonly listed: Set<Instance>
+  readonly everListed: Set<Instance>
+  readonly userEvents: Set<number>
+  watched: readonly Instance[]
+  readyAt?: number
+}
+
+export class OperationChecks {
+  readonly problems = new Map<string, Problem>()
+  /** When `poll` last found something wrong, even if it was within its limit. */
+  lastLapseAt = 0
+  readonly #simulation: Simulation
+  /** By the `number` of the instance. */
+  readonly #views: View[] = []
+  /** For each user event, who has to receive it. */
+  readonly #recipients: View[][] = []
+  #lapsesSince = new Map<string, number>()
+  #turn = 0
+
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation
+  }
+
+  fail(problem: Problem): void {
+    if (this.problems.has(problem.text)) return
+    this.problems.set(problem.text, problem)
+    this.#simulation.transcript.log('PROBLEM', problem.text)
+  }
+
+  /** Call this before the instance joins. */
+  observe(instance: Instance): void {
+    const { membership, host } = instance
+    const view: View = { instance, listed: new Set(), everListed: new Set(), userEvents: new Set(), watched: [] }
+    const fail = (text: string): void => this.fail({ category: OTHER, text: `${instance} ${text}` })
+    this.#views.push(view)
+    for (const type of EVENT_TYPES)
+      membership.on(`member-${type}`, ({ member }) => this.#checkEvent(view, type, this.#instanceOf(member)))
+    membership.on('warning', ({ code, message }) => this.#warn(instance, `${code}: ${message}`))
+    membership.watch({}, ({ peers, removed }) => {
+      view.watched = peers.map((member) => this.#instanceOf(member))
+      instance.log(`watches [${view.watched.join(', ')}]`)
+      for (const peer of removed.map((member) => this.#instanceOf(member)))
+        if (instance.isUp && peer.isUp) fail(`stops watching ${peer}, which is running`)
+    })
+    membership.onMessage('hello', () => 'hi')
+    membership.onEvent('news', (number: number) => {
+      if (view.userEvents.has(number)) fail(`receives user event ${number} twice`)
+      view.userEvents.add(number)
+    })
+    membership.on('closed', ({ reason }) => {
+      if (reason !== 'left') fail(`closes by itself: ${reason}`)
+      this.#simulation.at(this.#simulation.now, () => host.leftovers && fail(`leaks ${host.leftovers}`))
+    })
+  }
+
+  /** Sends a message from each ready instance to one of its peers, and a user event from one instance. */
+  sendTraffic(): void {
+    const ready = this.#ready()
+    const turn = this.#turn++
+    for (const { instance, watched } of ready)
+      if (watched.length > 0) this.#send(instance, watched[turn % watched.length]!)
+    if (ready.length === 0) return
+    // A member can miss the events of its first second (limits.md).
+    const recipients = ready.filter(({ readyAt }) => this.#simulation.now - readyAt! > 1000)
+    void ready[turn % ready.length]!.instance.membership.sendEvent('news', this.#recipients.push(recipients) - 1)
+  }
+
+  /** Reports each lapse that has lasted for longer than its limit. Call this several times a second. */
+  poll(): void {
+    const { now } = this.#simulation
+    for (const view of this.#views) if (view.instance.membership.isReady) view.readyAt ??= now
+    const earlier = this.#lapsesSince
+    this.#lapsesSince = new Map()
+    for (const lapse of [...this.#memberLapses(), ...this.#keyLapses(), ...this.#taskLapses()]) {
+      const text = lapse.join(' ')
+      const since = earlier.get(text) ?? now
+      this.#lapsesSince.set(text, since)
+      this.lastLapseAt = now
+      if (Math.round(now - since) > LIMITS[lapse[1]]) this.fail(problemOf(lapse))
+    }
+  }
+
+  #checkEvent({ instance: observer, listed, everListed }: View, type: EventType, subject: Instance): void {
+    observer.log(`member-${type} ${subject}`)
+    if (!observer.isUp) return
+    const emits = `${observer} emits member-${type} about ${subject}`
+    const fail = (why: string): void => this.fail({ category: EVENTS, text: `${emits}, ${why}`, observer, subject })
+    if (!isTrue(type, subject, this.#simulation.now)) fail(`which ${fateOf(subject)}`)
+    if (type !== 'join') {
+      if (!listed.has(subject)) this.fail({ category: EVENTS, text: `${emits}, which it doesn't list` })
+      if (type === 'left' || type === 'dead') listed.delete(subject)
+      return
+    }
+    if (everListed.has(subject)) this.fail({ category: EVENTS, text: `${emits} again` })
+    else if ([...listed].some(({ pod }) => pod.name === subject.pod.name))
+      this.fail({ category: EVENTS, text: `${emits}, but still lists its predecessor` })
+    listed.add(subject)
+    everListed.add(subject)
+    if (subject.isUp) this.#send(observer, subject)
+  }
+
+  #warn(observer: Instance, warning: string): void {
+    const words = warning.split(/[^\w.-]+/)
+    const isNamed = (peer: Instance): boolean => words.includes(peer.pod.name) || words.includes(peer.pod.ip)
+    const subject = [...this.#views[observer.number]!.everListed].findLast(isNamed)
+    this.fail({ category: 'warnings', text: `${observer} warns ${warning}`, observer, subject })
+  }
+
+  #send(from: Instance, to: Instance): void {
+    from.membership.send(to.pod.name, 'hello').catch((error) => {
+      if (from.isUp && !to.hasCrashed) this.fail({ category: OTHER, text: `${from} can't send to ${to}: ${error}` })
+    })
+  }
+
+  *#memberLapses(): Generator<Lapse> {
+    for (const instance of this.#running()) {
+      if (!instance.isUp) yield [instance, 'is still leaving']
+      else if (!instance.membership.isReady) yield [instance, "isn't ready"]
+    }
+    const ready = this.#ready()
+    for (const { instance, listed, watched } of ready) {
+      for (const peer of listed)
+        if (peer.exitedAt !== undefined) yield [instance, 'still lists a peer that has exited', peer]
+      for (const peer of watched) {
+        if (peer.hasCrashed) yield [instance, 'watches a crashed peer', peer]
+        else if (!peer.isUp && !peer.isListening) yield [instance, 'watches a leaver whose port is closed', peer]
+      }
+      for (const { instance: peer } of ready)
+        if (peer !== instance && !watched.includes(peer)) yield [instance, "doesn't watch a ready peer", peer]
+    }
+    for (const [number, recipients] of this.#recipients.entries())
+      for (const { instance, userEvents } of recipients)
+        if (instance.isUp && !userEvents.has(number)) yield [instance, 'lacks a user event', `${number}`]
+  }
+
+  /** Each key has exactly one owner if all instances that own keys have the same list of candidates. */
+  *#keyLapses(): Generator<Lapse> {
+    const owners = new Map<Instance, readonly Instance[]>()
+    for (const instance of this.#running()) {
+      const candidates = instance.membership.owners('any', { count: 100 }).map((member) => this.#instanceOf(member))
+      if (candidates.includes(instance)) owners.set(instance, candidates)
+    }
+    for (const [instance, candidates] of owners) {
+      for (const peer of owners.keys()) if (!candidates.includes(peer)) yield [instance, 'shares keys with', peer]
+      for (const peer of candidates)
+        if (!owners.has(peer)) yield [instance, 'leaves keys to a peer that owns none', peer]
+    }
+  }
+
+  *#taskLapses(): Generator<Lapse> {
+    if (this.#ready().length === 0) return
+    const times = this.#views.flatMap(({ instance, readyAt }) => [readyAt, instance.stoppedAt ?? instance.exitedAt])
+    const changedAt = Math.round(Math.max(...times.map((time) => time ?? 0)))
+    for (const key of TASKS) {
+      const count = this.#views.filter(({ instance }) => instance.runningTasks.has(key)).length
+      if (count > 1) yield [`task ${key}`, 'runs twice']
+      if (count === 0) yield [`task ${key}`, 'runs nowhere', `after the change at ${changedAt} ms`]
+    }
+  }
+
+  #running(): Instance[] {
+    return this.#views.map(({ instance }) => instance).filter(({ exitedAt }) => exitedAt === undefined)
+  }
+
+  #ready(): View[] {
+    return this.#views.filter(({ instance, readyAt }) => instance.isUp && readyAt !== undefined)
+  }
+
+  #instanceOf({ tags }: Member): Instance {
+    return this.#views[Number(tags.instance)]!.instance
+  }
+}
+
+/** Returns true if the event fits what has really happened to its subject. */
+function isTrue(type: EventType, { exitedAt, stoppedAt, hasCrashed }: Instance, now: number): boolean {
+  if (type === 'join') return exitedAt === undefined || now - exitedAt <= 1000
+  if (type === 'leaving' || type === 'left') return stoppedAt !== undefined
+  return type === 'recover' || hasCrashed
+}
+
+function fateOf({ isUp, hasCrashed }: Instance): string {
+  if (isUp) return 'is running'
+  return hasCrashed ? 'has crashed' : 'was shut down gracefully'
+}
+
+function problemOf([who, what, about]: Lapse): Problem {
+  const text = `for over ${LIMITS[what]} ms: ${who} ${what}${about === undefined ? '' : ` (${about})`}`
+  if (what === 'still lists a peer that has exited')
+    return { category: EVENTS, text, observer: who as Instance, subject: about as Instance }
+  return { category: what === 'runs twice' ? 'tasks that ran twice' : OTHER, text }
+}

@@ -1,0 +1,114 @@
+// One process of a typical service. It joins, runs singleton tasks, and shuts down as in graceful-shutdown.md.
+import { EventEmitter } from 'node:events'
+import { Membership } from '../../../src/index.ts'
+import type { SimHost } from '../../../src/sim/host.ts'
+import type { Machine } from '../../../src/sim/machine/machine.ts'
+import type { Simulation } from '../../../src/sim/simulation.ts'
+import { ServiceClock } from '../../../src/sim/time/service-clock.ts'
+
+export const TASKS = ['a', 'b', 'c', 'd', 'e', 'f']
+export const PRODUCTION = { secretKey: new Uint8Array(32).fill(7), label: 'web' }
+
+export interface Pod {
+  readonly name: string
+  readonly ip: string
+  readonly machine: Machine
+}
+
+export class Instance {
+  readonly pod: Pod
+  /** Tells the processes of one name apart. Peers see it as the tag `instance`. */
+  readonly number: number
+  readonly host: SimHost
+  readonly membership: Membership
+  readonly runningTasks = new Set<string>()
+  readonly startedAt: number
+  /** When it got the stop signal. */
+  stoppedAt: number | undefined
+  exitedAt: number | undefined
+  hasCrashed = false
+  isListening = false
+  readonly #simulation: Simulation
+  readonly #clock: ServiceClock
+  readonly #server = Object.assign(new EventEmitter(), {
+    listening: false,
+    setTimeout() {},
+    close: (done: () => void) => {
+      this.#setListening(false)
+      done()
+    },
+  })
+
+  constructor(simulation: Simulation, pod: Pod, number: number, isProduction: boolean) {
+    this.#simulation = simulation
+    this.pod = pod
+    this.number = number
+    this.startedAt = simulation.now
+    this.host = simulation.host(pod.machine)
+    this.#clock = new ServiceClock(this.host.clock)
+    const options = { name: pod.name, bind: `${pod.ip}:7946`, tags: { instance: `${number}` }, host: this.host }
+    this.membership = new Membership({ ...options, ...(isProduction && PRODUCTION) })
+    if (isProduction) this.membership.attach(this.#server)
+  }
+
+  /** True until the stop signal or a crash. */
+  get isUp(): boolean {
+    return this.stoppedAt === undefined && this.exitedAt === undefined
+  }
+
+  toString(): string {
+    return `${this.pod.name}#${this.number}`
+  }
+
+  async run(seeds: readonly string[]): Promise<void> {
+    const { membership } = this
+    this.log(`starts at ${this.pod.ip}`)
+    membership.on('closed', () => this.#simulation.at(this.#simulation.now, () => this.#exit()))
+    for (const key of TASKS) membership.whileOwner(key, (signal) => this.#runTask(key, signal))
+    try {
+      await membership.join(seeds)
+    } catch (error) {
+      return this.log(`join rejects, so it will never be ready: ${error}`)
+    }
+    this.log('has joined')
+    this.#setListening(true)
+    this.#server.emit('listening')
+  }
+
+  terminate(): void {
+    this.log('gets SIGTERM')
+    this.stoppedAt = this.#simulation.now
+    this.#clock.after(0, () => void this.membership.leave())
+  }
+
+  crash(): void {
+    this.hasCrashed = true
+    this.#exit()
+  }
+
+  log(text: string): void {
+    this.#simulation.transcript.log(`${this}`, text)
+  }
+
+  async #runTask(key: string, signal: AbortSignal): Promise<void> {
+    this.log(`starts task ${key}`)
+    this.runningTasks.add(key)
+    await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    await this.#clock.sleep(100)
+    this.runningTasks.delete(key)
+    this.log(`has stopped task ${key}`)
+  }
+
+  #setListening(isListening: boolean): void {
+    this.isListening = isListening
+    this.#server.listening = isListening
+  }
+
+  #exit(): void {
+    this.log(this.hasCrashed ? 'crashes' : 'exits')
+    this.exitedAt = this.#simulation.now
+    this.#setListening(false)
+    this.runningTasks.clear()
+    this.host.kill()
+  }
+}

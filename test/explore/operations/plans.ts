@@ -1,0 +1,82 @@
+// The seven everyday operations, and how a seed picks one. run.ts runs it.
+import { Random } from '../../../src/base/random.ts'
+import type { Platform } from './platform.ts'
+
+export interface Operation {
+  readonly seed: number
+  readonly kind: keyof typeof STEPS
+  /** The number of replicas. For scaling, it's the larger of the two numbers. */
+  readonly members: number
+  /** If true, each instance has a secret key and an attached server. */
+  readonly isProduction: boolean
+  /** If true, test/checkers also checks each member after each step, which is slow. */
+  readonly checksSteps: boolean
+  /** Which packet or TCP segment gets lost, counting from 0 at the beginning of the operation. */
+  readonly lose?: number
+}
+
+/** To save time, an operation that replaces one process after the other stops after this many. */
+const MAX_ONE_BY_ONE = 3
+
+export const STEPS = {
+  'cold start': (platform, members) => platform.scaleTo(members),
+  'scale up': (platform, members) => platform.scaleTo(members),
+  'scale down': (platform, members) => platform.scaleTo(scaledDown(members)),
+  'Deployment rollout': rollOutDeployment,
+  async 'StatefulSet rollout'(platform) {
+    for (const pod of platform.pods.toReversed().slice(0, MAX_ONE_BY_ONE)) {
+      await platform.delete(pod)
+      await platform.create(pod.name)
+    }
+  },
+  async 'restart in place'(platform) {
+    for (const pod of platform.pods.slice(0, MAX_ONE_BY_ONE)) {
+      await platform.stop(pod)
+      await platform.start(pod)
+    }
+  },
+  crash: (platform) => platform.crash(platform.pods[0]!),
+} satisfies Record<string, (platform: Platform, members: number) => Promise<unknown>>
+
+export const KINDS = Object.keys(STEPS) as Operation['kind'][]
+
+/** Any seven consecutive seeds give all seven operations. */
+export function operationOf(seed: number, { least, most } = { least: 2, most: 12 }): Operation {
+  const random = new Random(seed)
+  return {
+    seed,
+    kind: KINDS[seed % KINDS.length]!,
+    // Small clusters come up more often, because they're much faster to simulate.
+    members: least + Math.floor((most - least + 1) * random.fraction() ** 2),
+    isProduction: random.fraction() < 0.5,
+    checksSteps: random.fraction() < 0.05,
+  }
+}
+
+/** Returns how many replicas are running before the operation. */
+export function membersBefore({ kind, members }: Operation): number {
+  if (kind === 'cold start') return 0
+  return kind === 'scale up' ? scaledDown(members) : members
+}
+
+function scaledDown(members: number): number {
+  return members - Math.ceil(members / 3)
+}
+
+/** Uses the defaults of Kubernetes: 25 % for both `maxUnavailable` and `maxSurge`. */
+async function rollOutDeployment(platform: Platform, members: number): Promise<void> {
+  const [maxUnavailable, maxSurge] = [Math.floor(members / 4), Math.ceil(members / 4)]
+  const old = [...platform.pods]
+  const deletions: Promise<void>[] = []
+  const deleteOld = (count: number) => deletions.push(...old.splice(0, count).map((pod) => platform.delete(pod)))
+  let created = 0
+  const keepReplacing = async (): Promise<void> => {
+    while (created++ < members) {
+      await platform.create()
+      deleteOld(1)
+    }
+  }
+  deleteOld(maxUnavailable)
+  await Promise.all(Array.from({ length: maxUnavailable + maxSurge }, keepReplacing))
+  await Promise.all(deletions)
+}

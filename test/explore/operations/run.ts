@@ -1,0 +1,96 @@
+// Runs an everyday operation (plans.ts) on a simulated platform, and checks it (checks.ts).
+import { Cluster } from '../../../src/sim/cluster.ts'
+import type { Simulation } from '../../../src/sim/simulation.ts'
+import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
+import { OperationChecks } from './checks.ts'
+import { PRODUCTION } from './instance.ts'
+import { membersBefore, type Operation, STEPS } from './plans.ts'
+import { Platform } from './platform.ts'
+import { checkEachStep } from './step-checks.ts'
+
+/** How long the cluster has been running before the operation. */
+const AGE_MS = 13_000
+const DNS_LAG_MS = 2000
+/** A run is over once nothing has been wrong for this long, which leaves time for late events and warnings. */
+const QUIET_MS = 9000
+
+/** Returns the broken promises, and how many packets and TCP segments were sent during the operation. */
+export async function runOperation(plan: Operation, transcript: TranscriptDetail = 'off') {
+  const cluster = new Cluster({ seed: plan.seed, transcript, options: plan.isProduction ? PRODUCTION : {} })
+  const run = new OperationRun(cluster.simulation, plan)
+  // The simulator's search for real timers is slow. It skips the search if `setTimeout` has been replaced.
+  const { setTimeout } = globalThis
+  globalThis.setTimeout = setTimeout.bind(globalThis) as typeof setTimeout
+  await run.play().catch(run.fail)
+  globalThis.setTimeout = setTimeout
+  return { problems: [...run.checks.problems.values()], sent: run.sent, transcript: cluster.transcript }
+}
+
+class OperationRun {
+  readonly checks: OperationChecks
+  sent = 0
+  readonly #simulation: Simulation
+  readonly #plan: Operation
+  readonly #platform: Platform
+
+  constructor(simulation: Simulation, plan: Operation) {
+    this.#simulation = simulation
+    this.#plan = plan
+    this.checks = new OperationChecks(simulation)
+    this.#platform = new Platform(simulation, { ...plan, hasFixedSeeds: plan.kind === 'restart in place' })
+    this.#platform.onStart = (instance) => {
+      this.checks.observe(instance)
+      if (plan.checksSteps) checkEachStep(simulation, instance, this.#platform.instances, this.fail)
+    }
+  }
+
+  readonly fail = (error: unknown): void => this.checks.fail({ category: 'other broken promises', text: `${error}` })
+
+  async play(): Promise<void> {
+    const simulation = this.#simulation
+    const { checks } = this
+    await this.#startCluster()
+    this.#every(100, () => checks.poll())
+    await simulation.run(1500)
+    await simulation.finish(this.#operate(), { withinMs: 180_000, what: 'the operation' })
+    const endedAt = simulation.now
+    const isQuiet = (): boolean => simulation.now - Math.max(endedAt, checks.lastLapseAt) >= QUIET_MS
+    await simulation.until(isQuiet, { withinMs: 100_000, everyMs: 500, what: 'nothing is wrong any more' })
+  }
+
+  async #startCluster(): Promise<void> {
+    const simulation = this.#simulation
+    const count = membersBefore(this.#plan)
+    if (count === 0) return
+    await simulation.finish(this.#platform.scaleTo(count))
+    await simulation.run(AGE_MS + simulation.random('age').below(1000))
+    this.#platform.dnsLagMs = DNS_LAG_MS
+  }
+
+  async #operate(): Promise<void> {
+    const simulation = this.#simulation
+    const { kind, members, lose } = this.#plan
+    simulation.transcript.log('*', `${kind} begins`)
+    const stopTraffic = this.#every(2500, () => this.checks.sendTraffic())
+    const removeRule = simulation.network.links.addRule(({ from, to, carries, bytes }) => {
+      if (this.sent++ !== lose) return 'pass'
+      simulation.transcript.log(from, `LOSES ${bytes} B to ${to} (${carries})`)
+      return 'drop'
+    })
+    await STEPS[kind](this.#platform, members)
+    await simulation.sleep(500)
+    removeRule()
+    stopTraffic()
+  }
+
+  /** Returns a function that stops the calls. */
+  #every(ms: number, action: () => void): () => void {
+    const simulation = this.#simulation
+    const repeat = (): void => {
+      action()
+      cancel = simulation.at(simulation.now + ms, repeat)
+    }
+    let cancel = simulation.at(simulation.now + ms, repeat)
+    return () => cancel()
+  }
+}
