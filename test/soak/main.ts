@@ -36,6 +36,18 @@ const ENTRIES: readonly Entry[] = [
     limitMinutes: 25,
   },
   {
+    name: 'operations',
+    description: 'Runs 1,000 everyday operations, such as rollouts, without a fault. None may break a promise.',
+    command: ['tsx', 'test/explore/main.ts', '--operations', '--seeds', '1000', '--seed', 'SEED'],
+    limitMinutes: 15,
+  },
+  {
+    name: 'single-losses',
+    description: 'Loses each packet and TCP segment of seven everyday operations in turn. No loss may break a promise.',
+    command: ['tsx', 'test/soak/single-losses.ts', '--seed', 'SEED'],
+    limitMinutes: 25,
+  },
+  {
     name: 'halves',
     description:
       'Partitions simulated clusters into halves for a virtual hour. They must be one cluster within 60 s after the partition.',
