@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
+import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
 import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
 
 test('D-12: a running member keeps its name after a forged leave message', async () => {
@@ -64,5 +65,25 @@ for (const kind of ['leave', 'death'])
       for (const to of targets) attacker.send([attacker.alive('m-2', { incarnation })], to)
       await cluster.run(100)
       for (const name of others) assert.equal(cluster.member(name).member('m-2')?.address, '10.0.0.2:7946')
+    }
+  })
+
+for (const [what, incarnationAt] of [
+  ['ever higher incarnations, so that each refutation is stale', (step: number) => 50 + 10 * step],
+  ["an incarnation that can't be refuted", (step: number) => INCARNATION_CEILING - (step < 100 ? 1 : 0)],
+] as const)
+  test(`D-12: a running member keeps its name after forged leaves with ${what}`, async () => {
+    await using cluster = new Cluster({ seed: 1 })
+    await cluster.start(4)
+    await cluster.settle()
+    const attacker = await Attacker.start(cluster, { onMessage: ackPings })
+    const target = addressOf(cluster, 'm-1')
+    cluster.links({ latencyMs: 10 })
+    for (let step = 0; step < 1200; step++) {
+      attacker.sendSerf([{ type: 'leave', lamportTime: 500 + 10 * step, node: 'm-2', prune: false }], target)
+      attacker.send([{ type: 'dead', node: 'm-2', from: 'm-2', incarnation: incarnationAt(step) }], target)
+      if (step >= 600 && step % 20 === 0) attacker.send([attacker.alive('m-2', { incarnation: step })], target)
+      await cluster.run(5)
+      assert.equal(cluster.member('m-1').member('m-2')?.address, '10.0.0.2:7946')
     }
   })

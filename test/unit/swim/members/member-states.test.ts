@@ -1,7 +1,9 @@
 // How messages change the state of a member: SWIM §4.2.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
+import { isPresent as isRunning } from '../../../../src/swim/members/member.ts'
 import { encodeSwimMessage } from '../../../../src/wire/messages/swim-messages.ts'
 import { alive, at, Bench, bench, dead, left, metaOf, ping, source, suspect } from '../support.ts'
 
@@ -165,13 +167,15 @@ describe('properties of random message sequences', () => {
     /** Runs `change`, and checks what it did to each member. */
     function check({ swim }: Bench, change: () => void): void {
       const members = ['m1', 'm2', 'm3'].map((name) => ({ ...swim.members.get(name)! }))
-      const pinged = new Set(swim.state.takeovers.keys())
+      const movable = new Set(swim.state.takeovers.keys())
+      for (const one of members) if (!isRunning(one) && swim.now - one.changedAt >= 1700) movable.add(one.name)
       change()
       for (const before of members) {
         const after = swim.members.get(before.name)!
         const isTakenOver = after.address.key !== before.address.key
         if (isTakenOver) moves++
-        if (isTakenOver) assert.ok(pinged.has(before.name), 'a name moves only after pings to its owner')
+        if (isTakenOver)
+          assert.ok(movable.has(before.name), 'a name moves only after pings to its owner, or when it is free')
         else assert.ok(after.incarnation >= before.incarnation)
         if (before.status === 'dead' && after.status === 'alive' && !isTakenOver) {
           assert.ok(after.incarnation > before.incarnation, 'no return from dead at the same incarnation')
