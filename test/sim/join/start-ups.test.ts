@@ -431,7 +431,7 @@ describe('D-52: a member that joins takes no leaver for ready', () => {
     const pod = world.add('10.2.0.1')
     for (const { local } of [stays, unaware]) await world.finish(pod.join([local.address]))
     await world.run(20)
-    assert.equal(pod.member(leaver.local.name)?.isReady, false)
+    assert.equal(pod.member(leaver.local.name), undefined)
     await world.finish(Promise.all([stays, unaware, leaver, pod].map((one) => one.destroy())))
   })
 

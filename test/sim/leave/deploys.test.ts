@@ -65,7 +65,7 @@ describe('a member that returns at a new address', () => {
 })
 
 describe('a member that leaves', () => {
-  it("doesn't rejoin after it has hung until its peers gave up on it", async () => {
+  it("D-52: doesn't rejoin after it has hung until its peers gave up on it", async () => {
     for (const seed of seeds(3)) {
       const { world, pod, stories } = await start(seed)
       void pod.leave()
@@ -105,6 +105,19 @@ describe('a member that leaves', () => {
       await world.run(15_000)
       assert.deepEqual(new Set(stories()), new Set(['left']), `seed ${seed}`)
     }
+  })
+
+  it("doesn't take its successor at the same address with it, although a helper only knows of the leave", async () => {
+    const { world, pod, peers, stories } = await start(1)
+    const [requester, helper, ...others] = peers as [Pod, Pod, ...Pod[]]
+    await world.finish(pod.leave())
+    for (const other of [pod, ...others]) cutOff(world, helper, other)
+    const successor = world.add(pod.local.host, { name: NAME })
+    await world.finish(successor.join(requester.local.address))
+    const { links } = world.simulation.network
+    links.addRule(({ from, to }) => (from === requester.local.host && to === pod.local.host ? 'drop' : 'pass'))
+    await world.run(15_000)
+    assert.deepEqual([helper.member(NAME)?.state, stories()[0]], ['left', 'left join'])
   })
 
   it("D-52: isn't listed by a newcomer if one seed knows of the leave, although another seed doesn't", async () => {
