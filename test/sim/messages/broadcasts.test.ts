@@ -75,20 +75,32 @@ it("every recipient handles every broadcast once, in the sender's order", async 
 })
 
 describe('a broadcast', () => {
-  it('whose handler never settles is released after a minute', async () => {
+  it('whose handler never settles holds up no other message after its timeout', async () => {
     await using cluster = await startCluster(2)
     const [sender, peer] = [cluster.member('m-1'), cluster.member('m-2')]
-    for (const member of [sender, peer]) {
-      member.onMessage('hang', () => new Promise(() => {}))
-      member.onMessage('echo', (payload) => payload)
+    for (const member of [sender, peer]) member.onMessage('hang', () => new Promise(() => {}))
+    peer.onMessage('echo', (payload) => payload)
+    const warnings = warningsOf(sender)
+    // Together, these exceed the limits of both sides.
+    for (let second = 0; second < 10; second++) {
+      for (let count = 0; count < 10; count++) void sender.sendToAll('hang', new Uint8Array(200_000))
+      await cluster.run(1100)
+      assert.equal(await cluster.finish(sender.send('m-2', 'echo', second, { timeoutMs: 100 })), second)
     }
-    const warnings = warningsOf(peer)
-    for (let count = 0; count < 15; count++) void sender.sendToAll('hang', new Uint8Array(200_000))
-    await cluster.run(59_000)
     assert.deepEqual(warnings, [])
-    await cluster.run(3000)
-    assert.match(warnings.join(), /"hang": the handler didn't finish within 60 s/)
-    assert.equal(await cluster.finish(sender.send('m-2', 'echo', 1, { timeoutMs: 1000 })), 1)
+  })
+
+  it('whose handler outlasts the timeout causes a warning only if it throws', async () => {
+    await using cluster = await startCluster(2)
+    const [sender, peer] = [cluster.member('m-1'), cluster.member('m-2')]
+    for (const member of [sender, peer])
+      member.onMessage('slow', (throws) => cluster.sleep(5000).then(() => assert.ok(!throws, 'disk full')))
+    const warnings = warningsOf(peer)
+    const results = await cluster.finish(Promise.all([false, true].map((throws) => sender.sendToAll('slow', throws))))
+    assert.deepEqual(new Set(results.flat().map(({ error }) => error?.code)), new Set(['ERR_TIMEOUT']))
+    await cluster.run(6000)
+    assert.deepEqual(warnings, ['message-failed: message from m-1: "slow": disk full'])
+    assert.equal(peer.stats().warnings['message-failed'], 1)
   })
 
   it("that's dropped at the memory limit causes one warning, even if its result is ignored", async () => {
@@ -140,6 +152,14 @@ describe('leave', () => {
       assert.equal(ms, expectedMs)
       assert.match(warnings.join('\n'), /^drain-failed: leave\(\) gave up on 1 response\(s\) to broadcasts.* on m-3$/)
     })
+
+  it("doesn't warn of a slow handler that has started", async () => {
+    const { warnings } = await leaveAfter((cluster, member) => {
+      cluster.member('m-3').onMessage('note', () => cluster.sleep(5000))
+      void member.sendToAll('note')
+    })
+    assert.deepEqual(warnings, [])
+  })
 
   it("doesn't wait for a steady stream of later broadcasts, or warn of them", async () => {
     const quiet = await leaveAfter(() => {})

@@ -82,6 +82,7 @@ const LAYERS: Record<string, (vector: Vector) => Uint8Array | undefined | Promis
     return undefined
   },
   async 'message-connection'(vector) {
+    if (vector.params.broadcast) return playBroadcast(vector)
     if (vector.params.later !== 'dialler') await playDialler(vector)
     if (vector.params.later !== 'listener') await playListener(vector)
     return undefined
@@ -149,6 +150,31 @@ async function playListener(vector: Vector): Promise<void> {
   assertWritten()
 }
 
+/** Plays both sides of a broadcast whose handler outlasts the timeout. */
+async function playBroadcast(vector: Vector): Promise<undefined> {
+  const dialler = sideOf(vector, 'dialler')
+  const sent = new OutgoingMessages(dialler.setup).sendToAll('hang', 21, {})
+  for (const frame of dialler.frames) {
+    dialler.stream.receive(frame)
+    await nextTurn()
+  }
+  assert.equal((await sent)[0]?.error?.code, 'ERR_TIMEOUT')
+  dialler.assertWritten()
+
+  const { setup, stream, frames, assertWritten } = sideOf(vector, 'listener')
+  setup.driver.after = (_, task) => {
+    task()
+    return () => {}
+  }
+  const incoming = new IncomingMessages(setup)
+  incoming.add('hang', () => new Promise(() => {}))
+  const first = new StreamReader({ security: setup.security, role: 'listener' }).push(frames[0]!)?.message
+  stream.handlers = incoming.accept((first as wire.User).payload, stream)
+  for (const frame of frames.slice(1)) stream.receive(frame)
+  await nextTurn()
+  assertWritten()
+}
+
 /** Returns a member whose clock and random bytes are fixed, and the stored frames of its peer. */
 function sideOf({ params, decoded }: Vector, role: StreamRole) {
   const conversation: { from: StreamRole; bytes: Uint8Array }[] = Object(decoded).conversation
@@ -169,7 +195,8 @@ function sideOf({ params, decoded }: Vector, role: StreamRole) {
     },
     options: {},
     started: () => ({
-      local: { name: role === 'dialler' ? 'web-1' : 'web-2' },
+      local: { name: role === 'dialler' ? 'web-1' : 'web-2', tags: {} },
+      members: () => [{ name: 'web-2', tags: {} }],
       member: () => ({}),
       swim: { members: { get: (name: string) => ({ name, address: PEER, status: 'alive', vsn: VSN }) } },
     }),
