@@ -16,7 +16,7 @@ const MODES: Readonly<Record<string, (port: number) => Promise<readonly [Closabl
   udp: async (port) => [await bindUdp(at('127.0.0.1', port)), 'bound'],
   tcp: async (port) => [await listenTcp(at('127.0.0.1', port)), 'bound'],
   member: async (port) => {
-    const membership = new Membership({ name: 'web', bind: `127.0.0.1:${port}-${port + 15}` })
+    const membership = new Membership({ bind: `127.0.0.1:${port}-${port + 15}` })
     await membership.join(['127.0.0.1'])
     const names = membership.members({ state: 'all' }).map(({ name }) => name)
     return [{ close: () => membership.destroy() }, names.join()]
