@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
+import type { Member } from '../../../src/index.ts'
 import { ips, type Pod, World } from '../join/support.ts'
 import { seeds } from '../support/seeds.ts'
 
@@ -175,4 +176,27 @@ it('members that are force-replaced together run tasks twice for a while, but no
     overlapsMs.push(overlapMs)
   }
   t.diagnostic(`tasks ran twice for ${overlapsMs.join(', ')} ms`)
+})
+
+it('a newcomer whose seeds are all leaving reports each of them as gone, but some only seconds later', async (t) => {
+  let longestMs = 0
+  for (const seed of seeds(6)) {
+    const world = new World(seed)
+    const leavers = await world.deploy('web', ips(1, 2))
+    await world.run(3000 + 137 * seed)
+    const left = leavers.map(async (pod, at) => {
+      await world.sleep(300 * at)
+      await pod.leave()
+      pod.host.machine.isUp = false
+    })
+    await world.run(300 * seed)
+    const newcomer = world.add('10.2.0.1')
+    void newcomer.join('web')
+    await world.finish(Promise.all(left))
+    const goneAt = world.now
+    const isGone = ({ isSelf, state }: Member): boolean => isSelf || state === 'left' || state === 'dead'
+    await world.until(() => newcomer.members({ state: 'all' }).every(isGone), { withinMs: 15_000 })
+    longestMs = Math.max(longestMs, world.now - goneAt)
+  }
+  t.diagnostic(`the last report came ${Math.round(longestMs)} ms after the exit`)
 })
