@@ -78,7 +78,8 @@ for (const [what, incarnationAt] of [
     await cluster.settle()
     const attacker = await Attacker.start(cluster, { onMessage: ackPings })
     const target = addressOf(cluster, 'm-1')
-    cluster.links({ latencyMs: 10 })
+    // The attacker's ack has to arrive before its next leave, which would end the pings to it.
+    cluster.links({ latencyMs: 1 })
     for (let step = 0; step < 1200; step++) {
       attacker.sendSerf([{ type: 'leave', lamportTime: 500 + 10 * step, node: 'm-2', prune: false }], target)
       attacker.send([{ type: 'dead', node: 'm-2', from: 'm-2', incarnation: incarnationAt(step) }], target)
