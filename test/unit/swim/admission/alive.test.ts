@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'
 import { decodePacketMessage, encodeSwimMessage } from '../../../../src/wire/messages/swim-messages.ts'
+import { encodeTags, PROCESS_SUFFIX, withProcessId } from '../../../../src/wire/messages/tags.ts'
 import { type Alive, WireState } from '../../../../src/wire/types.ts'
 import { alive, at, bench, left, mapped, metaOf, pushPull, row, suspect, VERSIONS } from '../support.ts'
 
@@ -152,5 +153,35 @@ describe('serf-behaviour §4.1: names and addresses', () => {
     assert.deepEqual([member?.status, member?.incarnation, member?.address.key], ['alive', 1, '10.0.0.77:7946'])
     assert.deepEqual(made.delegate.take(), ['joined m2'])
     assert.deepEqual(made.takeBroadcasts(), [elsewhere(1)])
+  })
+})
+
+describe('D-52: a member that a push/pull lists as left', () => {
+  const agent = { meta: encodeTags({}) }
+  const processWith = (id: number) => ({ meta: withProcessId(Uint8Array.of(...agent.meta, ...PROCESS_SUFFIX), id) })
+  const [leaver, successor] = [processWith(1), processWith(2)]
+
+  function statusAfter(listed: typeof agent, message: Alive, isSeed = true): string | undefined {
+    const made = bench()
+    made.pull(pushPull([row('m2', WireState.alive, 1), row('m6', WireState.left, 3, listed)]), isSeed)
+    made.learn(message)
+    return made.status('m6')
+  }
+
+  it("isn't added by an old alive message", () => {
+    assert.equal(statusAfter(leaver, alive('m6', 3, leaver)), undefined)
+  })
+
+  it('is added with a higher incarnation', () => {
+    assert.equal(statusAfter(leaver, alive('m6', 4, leaver)), 'alive')
+  })
+
+  it("doesn't keep its successor out, even if both are Serf agents", () => {
+    assert.equal(statusAfter(leaver, alive('m6', 1, successor)), 'alive')
+    assert.equal(statusAfter(agent, alive('m6', 1, agent)), 'alive')
+  })
+
+  it("is added if the list didn't come from a seed", () => {
+    assert.equal(statusAfter(leaver, alive('m6', 3, leaver), false), 'alive')
   })
 })
