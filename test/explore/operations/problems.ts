@@ -11,8 +11,9 @@ export interface Problem {
   readonly subject?: Instance | undefined
 }
 
-/** Recognizes a known limit: a newcomer lists a member that has already left, because only leavers responded to its join,
- *  with stale lists (docs/reference/limits.md). The newcomer then reports the leave late or as a death, and may warn about the leaver. */
+/** Recognizes a known limit: a newcomer lists a member that has already left, because only leavers responded to its
+ *  join, with stale lists (docs/reference/limits.md). The newcomer then reports the leave late or as a death, and may
+ *  warn about the leaver. */
 function isKnownLimit({ category, observer, subject }: Problem): boolean {
   if (category !== 'wrong or late member events' && category !== 'warnings') return false
   if (observer === undefined || subject?.stoppedAt === undefined || subject.exitedAt === undefined) return false
