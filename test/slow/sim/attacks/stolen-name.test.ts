@@ -88,3 +88,24 @@ for (const [what, incarnationAt] of [
       assert.equal(cluster.member('m-1').member('m-2')?.address, '10.0.0.2:7946')
     }
   })
+
+test('D-12: a running member keeps its name after a forged leave and a flood of claims to it', async () => {
+  await using cluster = new Cluster({ seed: 1 })
+  await cluster.start(4)
+  await cluster.settle()
+  const attacker = await Attacker.start(cluster, { onMessage: ackPings })
+  const target = addressOf(cluster, 'm-1')
+  cluster.links({ latencyMs: 10 })
+  attacker.sendSerf([{ type: 'leave', lamportTime: 500, node: 'm-2', prune: false }], target)
+  attacker.send([{ type: 'dead', node: 'm-2', from: 'm-2', incarnation: 50 }], target)
+  // Each claim ends the pings that would confirm the refutation. Nothing listens at port 9.
+  for (let step = 0; step < 1200; step++) {
+    attacker.send([attacker.alive('m-2', { incarnation: 60, port: 9 })], target)
+    await cluster.run(5)
+  }
+  attacker.send([attacker.alive('m-2', { incarnation: 60 })], target)
+  for (let step = 0; step < 30; step++) {
+    await cluster.run(100)
+    assert.equal(cluster.member('m-1').member('m-2')?.address, '10.0.0.2:7946')
+  }
+})
