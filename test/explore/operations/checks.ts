@@ -75,7 +75,9 @@ export class OperationChecks {
     this.#views.push(view)
     for (const type of EVENT_TYPES)
       membership.on(`member-${type}`, ({ member }) => this.#checkEvent(view, type, this.#instanceOf(member)))
-    membership.on('warning', ({ code, message }) => this.#warn(instance, `${code}: ${message}`))
+    membership.on('warning', ({ code, message }) =>
+      this.fail({ category: 'warnings', text: `${instance} warns ${code}: ${message}` }),
+    )
     membership.watch({}, ({ peers, removed }) => {
       view.watched = peers.map((member) => this.#instanceOf(member))
       instance.log(`watches [${view.watched.join(', ')}]`)
@@ -124,26 +126,18 @@ export class OperationChecks {
     observer.log(`member-${type} ${subject}`)
     if (!observer.isUp) return
     const emits = `${observer} emits member-${type} about ${subject}`
-    const fail = (why: string): void => this.fail({ category: EVENTS, text: `${emits}, ${why}`, observer, subject })
+    const fail = (why: string): void => this.fail({ category: EVENTS, text: `${emits}, ${why}` })
     if (!isTrue(type, subject, this.#simulation.now)) fail(`which ${fateOf(subject)}`)
     if (type !== 'join') {
-      if (!listed.has(subject)) this.fail({ category: EVENTS, text: `${emits}, which it doesn't list` })
+      if (!listed.has(subject)) fail("which it doesn't list")
       if (type === 'left' || type === 'dead') listed.delete(subject)
       return
     }
-    if (everListed.has(subject)) this.fail({ category: EVENTS, text: `${emits} again` })
-    else if ([...listed].some(({ pod }) => pod.name === subject.pod.name))
-      this.fail({ category: EVENTS, text: `${emits}, but still lists its predecessor` })
+    if (everListed.has(subject)) fail('for the second time')
+    else if ([...listed].some(({ pod }) => pod.name === subject.pod.name)) fail('but still lists its predecessor')
     listed.add(subject)
     everListed.add(subject)
     if (subject.isUp) this.#send(observer, subject)
-  }
-
-  #warn(observer: Instance, warning: string): void {
-    const words = warning.split(/[^\w.-]+/)
-    const isNamed = (peer: Instance): boolean => words.includes(peer.pod.name) || words.includes(peer.pod.ip)
-    const subject = [...this.#views[observer.number]!.everListed].findLast(isNamed)
-    this.fail({ category: 'warnings', text: `${observer} warns ${warning}`, observer, subject })
   }
 
   #send(from: Instance, to: Instance): void {
@@ -225,7 +219,6 @@ function fateOf({ isUp, hasCrashed }: Instance): string {
 
 function problemOf([who, what, about]: Lapse): Problem {
   const text = `for over ${LIMITS[what]} ms: ${who} ${what}${about === undefined ? '' : ` (${about})`}`
-  if (what === 'still lists a peer that has exited')
-    return { category: EVENTS, text, observer: who as Instance, subject: about as Instance }
+  if (what === 'still lists a peer that has exited') return { category: EVENTS, text }
   return { category: what === 'runs twice' ? 'tasks that ran twice' : OTHER, text }
 }

@@ -22,7 +22,6 @@ export class Instance {
   readonly host: SimHost
   readonly membership: Membership
   readonly runningTasks = new Set<string>()
-  readonly startedAt: number
   /** When it got the stop signal. */
   stoppedAt: number | undefined
   exitedAt: number | undefined
@@ -43,7 +42,6 @@ export class Instance {
     this.#simulation = simulation
     this.pod = pod
     this.number = number
-    this.startedAt = simulation.now
     this.host = simulation.host(pod.machine)
     this.#clock = new ServiceClock(this.host.clock)
     const options = { name: pod.name, bind: `${pod.ip}:7946`, tags: { instance: `${number}` }, host: this.host }
