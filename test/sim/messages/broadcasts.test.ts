@@ -153,7 +153,7 @@ describe('leave', () => {
       assert.match(warnings.join('\n'), /^drain-failed: leave\(\) gave up on 1 response\(s\) to broadcasts.* on m-3$/)
     })
 
-  it("doesn't warn of a slow handler that has started", async () => {
+  it("doesn't warn of a handler that has outlasted the timeout", async () => {
     const { warnings } = await leaveAfter((cluster, member) => {
       cluster.member('m-3').onMessage('note', () => cluster.sleep(5000))
       void member.sendToAll('note')
