@@ -35,6 +35,17 @@ function pingsOf(made: Bench): { seqNo: number; to: string }[] {
 }
 
 describe('an alive message with another address', () => {
+  it('gets the name of a member that has long left without pings, unless a refutation is waiting for its ack', () => {
+    for (const isRefuting of [false, true]) {
+      const made = quietBench()
+      made.learn(left('m2', 1), alive('m2', 2), left('m2', 2))
+      if (isRefuting) made.receive(alive('m2', 3))
+      made.advanceTo(made.now + END_MS)
+      claim(made, elsewhere(1))
+      assert.equal(made.status('m2'), isRefuting ? 'left' : 'alive')
+    }
+  })
+
   it('moves the name if the name owner acks none of five pings, even if it is considered alive', () => {
     for (const status of ['alive', 'dead']) {
       const made = quietBench()
