@@ -165,6 +165,30 @@ describe('sim/event-loop', () => {
     assert.deepEqual([log[31], log[33], log.length], ['32 packet 32', '33 packet 33', 41])
   })
 
+  for (const fault of ['slow', 'busy'])
+    it(`a turn of a ${fault} process reads 32 packets and all streams, and accepts one connection`, () => {
+      const { loop, runTo } = fixture(1_000_000)
+      const counts = { packets: 0, streams: 0, connections: 0 }
+      loop.pause()
+      for (let index = 0; index < 40; index++) {
+        loop.arrive(100, () => counts.packets++)
+        loop.arrive(0, () => counts.streams++, { stream: {}, isConnection: false })
+        loop.arrive(0, () => counts.connections++, { stream: {}, isConnection: true })
+      }
+      if (fault === 'slow') loop.slowMs = 1
+      else loop.busy(10)
+      runTo(0)
+      loop.resume()
+      runTo(11)
+      let atNextTimer: unknown
+      loop.runTask(() => {
+        atNextTimer = { ...counts }
+      })
+      runTo(1000)
+      assert.deepEqual(atNextTimer, { packets: 32, streams: 40, connections: 1 })
+      assert.deepEqual(counts, { packets: 40, streams: 40, connections: 40 })
+    })
+
   it('a slow process loses packets that do not fit into the buffer, but no data of streams', () => {
     const { loop, log, arrive, runTo } = fixture(2 * 612)
     loop.slowMs = 10

@@ -248,6 +248,26 @@ describe('sim/streams', () => {
     assert.deepEqual([b.host.machine.traffic.effects.lagged, b.host.machine.traffic.effects.slowed], [2, 2])
   })
 
+  it('a busy process accepts one connection in each turn, even one whose dialler has given up', async () => {
+    const { simulation, a, b } = await pair()
+    b.host.machine.loop.busy(100)
+    const streams = ['one', 'two', 'three'].map((name) =>
+      a.transport.dial(b.address, streamLog(simulation, a.log, name)),
+    )
+    await simulation.run(50)
+    assert.deepEqual(a.log, ['20 one opened', '20 two opened', '20 three opened'])
+    streams[2]?.write(utf8('three'))
+    streams[1]?.destroy()
+    await simulation.run(1_000)
+    assert.deepEqual(b.log, [
+      '100 accepted',
+      '200 accepted',
+      '300 accepted',
+      '300 stream ended',
+      '400 stream data three',
+    ])
+  })
+
   it('a stream that is dialled on a closed transport is destroyed, as with Node.js', async () => {
     const { simulation, a, b } = await pair()
     await a.transport.close()
