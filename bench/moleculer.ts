@@ -15,6 +15,8 @@ import { ROOT, temporaryFolder } from '../test/package/built.ts'
 
 const WORKERS = 3
 const CALLS_PER_SECOND = 100
+/** The most calls that one late timer makes up for. Without a limit, a starved caller falls further behind each turn. */
+const MAX_BURST = 10
 const REDIS_PORT = 7799
 const REDIS = `redis://127.0.0.1:${REDIS_PORT}`
 /** `periodMs` is how often the caller checks on a worker. The result depends on when in that period the kill comes. */
@@ -72,12 +74,14 @@ async function prepare(namespace: string, setup: object) {
   return async (killAfterMs: number) => {
     const calls: Promise<unknown>[] = []
     let failed = 0
-    const startedAt = performance.now()
+    const intervalMs = 1000 / CALLS_PER_SECOND
+    let dueAt = performance.now()
     // Goes by the clock, or late timers on a busy machine would mean fewer calls, and so fewer failures.
     const load = setInterval(() => {
-      const due = ((performance.now() - startedAt) / 1000) * CALLS_PER_SECOND
-      while (calls.length < due) calls.push(caller.call('work.run').catch(() => failed++))
-    }, 1000 / CALLS_PER_SECOND)
+      const now = performance.now()
+      dueAt = Math.max(dueAt, now - MAX_BURST * intervalMs)
+      for (; dueAt < now; dueAt += intervalMs) calls.push(caller.call('work.run').catch(() => failed++))
+    }, intervalMs)
     await sleep(killAfterMs)
     const killedAt = performance.now()
     workers[0]?.kill('SIGKILL')
