@@ -8,6 +8,8 @@ export interface Problem {
 
 export class ProblemCounts {
   readonly #runs: (readonly Problem['category'][])[] = []
+  /** Each documented limit, once for each run that has met it. */
+  readonly limits: string[] = []
 
   /** Counts a run, and prints its problems with the command that replays it. */
   add(problems: readonly Problem[], title: string, replay: string): void {
@@ -23,6 +25,8 @@ export class ProblemCounts {
     const runs = this.#runs
     for (const category of CATEGORIES)
       console.log(`runs with ${category}: ${runs.filter((run) => run.includes(category)).length}`)
+    for (const limit of new Set(this.limits))
+      console.log(`runs in which ${limit} (a known limit): ${this.limits.filter((one) => one === limit).length}`)
     const failed = runs.filter((run) => run.length > 0).length
     const { user, system } = process.cpuUsage()
     console.log(`${runs.length} runs, ${failed} failed, ${Math.round((user + system) / 1e6)} s of CPU`)

@@ -18,12 +18,17 @@ const QUIET_MS = 9000
 export async function runOperation(plan: Operation, transcript: TranscriptDetail = 'off') {
   const cluster = new Cluster({ seed: plan.seed, transcript, options: plan.isProduction ? PRODUCTION : {} })
   const run = new OperationRun(cluster.simulation, plan)
-  // The simulator's search for real timers is slow. It skips the search if `setTimeout` has been replaced.
+  await withoutTimerSearch(() => run.play().catch(run.fail))
+  return { problems: [...run.checks.problems.values()], sent: run.sent, transcript: cluster.transcript }
+}
+
+/** The simulator's search for real timers is slow. It skips the search if `setTimeout` has been replaced. */
+export function withoutTimerSearch(run: () => Promise<void>): Promise<void> {
   const { setTimeout } = globalThis
   globalThis.setTimeout = setTimeout.bind(globalThis) as typeof setTimeout
-  await run.play().catch(run.fail)
-  globalThis.setTimeout = setTimeout
-  return { problems: [...run.checks.problems.values()], sent: run.sent, transcript: cluster.transcript }
+  return run().finally(() => {
+    globalThis.setTimeout = setTimeout
+  })
 }
 
 class OperationRun {
