@@ -114,21 +114,21 @@ describe('sim/streams', () => {
     assert.deepEqual(a.log, ['20 mine opened', '40 mine closed'])
   })
 
-  it('streams call no handler after destroy, drop unsent data, and close the other side', async () => {
+  it('streams call no handler after destroy, deliver earlier writes, and close the other side', async () => {
     const { simulation, a, b } = await pair()
     const stream = a.transport.dial(b.address, streamLog(simulation, a.log, 'mine'))
     await simulation.run(50)
     b.accepted[0]?.write(utf8('never read'))
+    stream.write(utf8('written'))
+    stream.destroy()
+    stream.destroy()
     stream.write(utf8('never sent'))
-    stream.destroy()
-    stream.destroy()
-    stream.write(utf8('nor this'))
     await simulation.run(100)
     assert.deepEqual(a.log, ['20 mine opened'])
-    assert.deepEqual(b.log, ['30 accepted', '60 stream ended'])
+    assert.deepEqual(b.log, ['30 accepted', '60 stream data written', '60 stream ended'])
   })
 
-  it('streams that are destroyed while they open are not accepted', async () => {
+  it('streams that are destroyed are accepted only if they have opened', async () => {
     for (const afterMs of [0, 5, 15, 25]) {
       const { simulation, a, b } = await pair()
       const stream = a.transport.dial(b.address, streamLog(simulation, a.log, 'mine'))
@@ -136,7 +136,7 @@ describe('sim/streams', () => {
       stream.destroy()
       await simulation.run(100)
       assert.deepEqual(a.log, afterMs === 25 ? ['20 mine opened'] : [])
-      assert.deepEqual(b.log, [], `after ${afterMs} ms`)
+      assert.deepEqual(b.log, afterMs === 25 ? ['30 accepted', '35 stream ended'] : [], `after ${afterMs} ms`)
     }
   })
 
