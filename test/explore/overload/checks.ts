@@ -1,6 +1,6 @@
 // Checks through the public API what the docs promise while some members are busy:
 //
-//   member events     only a crashed peer is dead, and only one that was shut down has left. Neither is late
+//   member events     only a crashed peer is dead, and only one that was shut down has left. Both within 15 s
 //   tasks             none runs twice or nowhere for long
 //   broadcasts        none is lost, unless the recipient's accept queue is long and the sender warns
 import type { Simulation } from '../../../src/sim/simulation.ts'
@@ -70,7 +70,7 @@ export class OverloadChecks {
         if (!isTrue) this.#fail(EVENTS, `${instance} emits a false member-${type} about ${peer.instance}`)
       })
     membership.on('warning', ({ code, message }) => code === 'message-failed' && view.warnings.push(message))
-    membership.onMessage('news', (number: number) => void view.expected.delete(number))
+    membership.onMessage('publish', (number: number) => void view.expected.delete(number))
   }
 
   broadcast({ number, isUp, membership }: Instance): void {
@@ -83,7 +83,7 @@ export class OverloadChecks {
       if (sender.turnMs > 0 && membership.member(view.instance.pod.name) === undefined) this.hasSkippedNewcomer = true
       else view.expected.set(id, sender)
     }
-    void membership.sendToAll('news', id, sender.isHub ? {} : { tags: { hub: 'yes' } })
+    void membership.sendToAll('publish', id, sender.isHub ? {} : { tags: { hub: 'yes' } })
   }
 
   /** Reports each lapse that has lasted for longer than its limit. Call this several times a second. */
@@ -108,7 +108,9 @@ export class OverloadChecks {
     const newSenders = isConnected ? joins : joins + members - 1
     for (const { instance, turnMs, expected } of this.#ready())
       for (const { instance: sender, warnings } of expected.values()) {
-        const isExcused = newSenders * turnMs >= SHORT_QUEUE_MS && warnings.some((text) => text.includes('overloaded'))
+        const isExcused =
+          newSenders * turnMs >= SHORT_QUEUE_MS &&
+          warnings.some((text) => text.startsWith(`broadcasts to ${instance.pod.name} `))
         if (sender.isUp && !isExcused) this.#fail(OTHER, `${instance} has missed broadcasts from ${sender}`)
       }
   }

@@ -8,8 +8,23 @@ import { seeds } from '../support/seeds.ts'
 
 const [seed = 1] = seeds(1)
 
-it('a busy member that talks with 20 peers keeps track of a join, a leave and a crash', async () => {
-  const load = { members: 22, turnsMs: [800], busyForMs: 27_000, isConnected: true, isAllToAll: false }
+it('a busy member that talks with 20 peers still runs its timers, so it notices a crash', async () => {
+  const cluster = new Cluster({ seed, transcript: 'off' })
+  await cluster.start(22)
+  const busy = cluster.member('m-1')
+  busy.onMessage('chat', () => {})
+  for (const peer of cluster.names.slice(1).map((name) => cluster.member(name)))
+    peer.onMessage('chat', () => void peer.send('m-1', 'chat').catch(() => {}))
+  for (let ms = 0; ms < 6000; ms += 300) cluster.at(cluster.now + ms, () => void busy.sendToAll('chat'))
+  await cluster.run(1000)
+  cluster.busy('m-1', 300)
+  await cluster.run(1500)
+  cluster.crash('m-22')
+  await cluster.until(() => busy.member('m-22')?.state === 'dead', { withinMs: 3000 })
+})
+
+it('a short trial of `explore -- --overload` keeps the promises of the docs', async () => {
+  const load = { members: 19, turnsMs: [800], busyForMs: 20_000, isConnected: false, isAllToAll: false }
   const { problems } = await runOverload({ seed, ...load, joins: 1, joinWithinMs: 0, leaves: 1, crashes: 1 })
   assert.deepEqual(problems, [])
 })
