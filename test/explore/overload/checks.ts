@@ -14,6 +14,7 @@ const OTHER = 'other broken promises'
 /** How long each of these may last: the time without overload, plus the turns in "Overload" of limits.md. */
 const LIMITS = {
   'lists a peer that has exited': { ms: 15_000, turns: 0, category: EVENTS }, // if the fast path fails
+  'lists a peer from an outdated seed': { ms: 60_000, turns: 0, category: EVENTS },
   "doesn't list a ready peer": { ms: 1000, turns: 10, category: EVENTS },
   "isn't ready": { ms: 5000, turns: 0, category: OTHER },
   'runs twice': { ms: 1000, turns: 10, category: 'tasks that ran twice' },
@@ -29,6 +30,8 @@ interface View {
   readonly isHub: boolean
   readonly turnMs: number
   readonly listed: Set<View>
+  /** The peers that had exited before it started, but that a busy member still listed then. */
+  readonly outdated: readonly Instance[]
   /** The broadcasts that it still has to handle, with their senders. */
   readonly expected: Map<number, View>
   readonly warnings: string[]
@@ -37,8 +40,8 @@ interface View {
 
 export class OverloadChecks {
   readonly problems = new Map<string, Problem>()
-  /** Whether a busy member's broadcast skipped a newcomer that it didn't list yet, which limits.md allows. */
-  hasSkippedNewcomer = false
+  /** What has happened that only "Overload" in limits.md allows. */
+  readonly limits = new Set<string>()
   readonly #simulation: Simulation
   readonly #plan: Overload
   /** By the `number` of the instance. */
@@ -56,7 +59,10 @@ export class OverloadChecks {
    *  @param turnMs 0 unless it will be busy */
   observe(instance: Instance, isHub: boolean, turnMs: number): void {
     const { membership } = instance
-    const view: View = { instance, isHub, turnMs, listed: new Set(), expected: new Map(), warnings: [] }
+    const outdated = this.#views
+      .flatMap((seed) => (seed.turnMs > 0 ? [...seed.listed] : []))
+      .flatMap((peer) => (peer.instance.exitedAt === undefined ? [] : peer.instance))
+    const view: View = { instance, isHub, turnMs, outdated, listed: new Set(), expected: new Map(), warnings: [] }
     this.#views.push(view)
     if (isHub) void membership.setTags({ hub: 'yes' })
     for (const type of ['join', 'dead', 'left'] as const)
@@ -80,7 +86,8 @@ export class OverloadChecks {
     const isSettled = ({ readyAt = Number.POSITIVE_INFINITY }: View): boolean => this.#simulation.now - readyAt >= 1000
     for (const view of this.#ready()) {
       if (!isSettled(sender) || !isSettled(view) || !(sender.isHub || view.isHub)) continue
-      if (sender.turnMs > 0 && membership.member(view.instance.pod.name) === undefined) this.hasSkippedNewcomer = true
+      if (sender.turnMs > 0 && membership.member(view.instance.pod.name) === undefined)
+        this.limits.add("a busy member's broadcast skipped a newcomer")
       else view.expected.set(id, sender)
     }
     void membership.sendToAll('publish', id, sender.isHub ? {} : { tags: { hub: 'yes' } })
@@ -119,9 +126,12 @@ export class OverloadChecks {
     for (const { instance, readyAt } of this.#views)
       if (instance.isUp && readyAt === undefined) yield [`${instance}`, "isn't ready", 0]
     const ready = this.#ready()
-    for (const { instance, listed, turnMs } of ready) {
+    for (const { instance, listed, outdated, turnMs } of ready) {
       for (const { instance: peer } of listed)
-        if (peer.exitedAt !== undefined) yield [`${instance}`, 'lists a peer that has exited', turnMs, peer]
+        if (outdated.includes(peer)) {
+          this.limits.add('a newcomer listed a peer that had exited')
+          yield [`${instance}`, 'lists a peer from an outdated seed', turnMs, peer]
+        } else if (peer.exitedAt !== undefined) yield [`${instance}`, 'lists a peer that has exited', turnMs, peer]
       for (const peer of ready)
         if (peer.instance !== instance && !listed.has(peer))
           yield [`${instance}`, "doesn't list a ready peer", turnMs, peer.instance]

@@ -16,8 +16,7 @@ export async function runOverload(plan: Overload, transcript: TranscriptDetail =
   const { simulation } = new Cluster({ seed: plan.seed, transcript })
   const checks = new OverloadChecks(simulation, plan)
   await withoutTimerSearch(() => play(simulation, plan, checks))
-  const limits = checks.hasSkippedNewcomer ? ["a busy member's broadcast skipped a newcomer"] : []
-  return { problems: [...checks.problems.values()], limits, transcript: `${simulation.transcript}` }
+  return { problems: [...checks.problems.values()], limits: [...checks.limits], transcript: `${simulation.transcript}` }
 }
 
 async function play(simulation: Simulation, plan: Overload, checks: OverloadChecks): Promise<void> {
