@@ -1,7 +1,7 @@
 // `MembershipError`: a class for `instanceof`, and a union for the compiler, so that comparing `code` narrows the type.
 import type * as errors from '../base/errors.ts'
 import { BaseError } from '../base/errors.ts'
-import type { KeyringError } from './broadcasts/keyring.ts'
+import type { KeyringError } from './gossip/keyring.ts'
 
 /** Any of rollcall's errors. Compare `code`, because messages can change between versions. That also narrows the type:
  *  if `code` is `ERR_JOIN`, for example, the error has `failures`. If there's an underlying error, it's in `cause`. Line

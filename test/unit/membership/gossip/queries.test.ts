@@ -9,7 +9,7 @@ import {
   Query,
   type QueryOptions,
   Responses,
-} from '../../../../src/membership/broadcasts/queries.ts'
+} from '../../../../src/membership/gossip/queries.ts'
 import { encodePayload } from '../../../../src/membership/payloads.ts'
 import type { ReceivedQuery } from '../../../../src/serf/notices.ts'
 import type { QueryRequest } from '../../../../src/serf/query/send.ts'
