@@ -12,7 +12,7 @@ async function idleCluster(): Promise<Cluster> {
   const cluster = new Cluster({ seed: 5, transcript: 'off', keepsEvents: false })
   await cluster.start(MEMBERS)
   await cluster.settle()
-  const isIdle = (): boolean => cluster.names.every((name) => cluster.member(name).stats().broadcasts === 0)
+  const isIdle = (): boolean => cluster.names.every((name) => cluster.member(name).stats().gossipQueued === 0)
   await cluster.until(isIdle, { everyMs: 1000 })
   return cluster
 }
@@ -35,6 +35,6 @@ test('a member that joins gossips the list of its seed in one round only', async
   const cluster = await idleCluster()
   await cluster.start(['late'])
   const late = cluster.member('late')
-  await cluster.until(() => late.stats().broadcasts === 0, { withinMs: 1500 })
+  await cluster.until(() => late.stats().gossipQueued === 0, { withinMs: 1500 })
   await cluster.close()
 })

@@ -125,7 +125,7 @@ describe('many leave intents at once', () => {
       await cluster.finish(Promise.all(calls))
       await cluster.run(10_000)
       assert.deepEqual(
-        cluster.names.map((name) => cluster.member(name).stats().broadcasts),
+        cluster.names.map((name) => cluster.member(name).stats().gossipQueued),
         cluster.names.map(() => 0),
       )
       assert.equal(everywhere(cluster, 'm-6', 'left'), true)
