@@ -2,9 +2,9 @@
 // the way the documented Dockerfile would. Writes app.tar, app.json and app.name into the folder in the first argument.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT } from '../package/built.ts'
+import { ROOT, TARBALL } from '../package/built.ts'
 import { select } from './scenarios/index.ts'
 import { documented, instructions } from './support/documented.ts'
 
@@ -28,11 +28,10 @@ writeFileSync(join(work, 'app.json'), JSON.stringify(config))
 writeFileSync(join(work, 'app.name'), /image: (\S+)/.exec(documented.manifests)?.[1] ?? '')
 
 function installPackages(): void {
-  const { name, version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   run(ROOT, 'npm', 'run', 'build')
   run(ROOT, 'npm', 'pack', '--ignore-scripts', '--pack-destination', app)
   writeFileSync(join(app, 'package.json'), '{ "private": true }')
-  run(app, 'npm', 'install', '--no-audit', '--no-fund', `./${name}-${version}.tgz`)
+  run(app, 'npm', 'install', '--no-audit', '--no-fund', `rollcall@file:${TARBALL}`)
 }
 
 function writePrograms(): void {

@@ -94,7 +94,7 @@ async function pack(folder: string): Promise<string> {
 async function install(version: Version, tarball: string): Promise<void> {
   const folder = join(place.path, version)
   cpSync(join(ROOT, 'test/upgrade/member.mjs'), join(folder, 'member.mjs'))
-  await shell(folder, 'npm', 'install', '--prefix', '.', tarball)
+  await shell(folder, 'npm', 'install', '--prefix', '.', `rollcall@file:${tarball}`)
 }
 
 function start(name: string, version: Version, more: object, seeds?: readonly string[]): void {
