@@ -76,7 +76,7 @@ describe("a connection in a busy member's accept queue", () => {
     for (const number of [1, 2, 3]) void sender.sendToAll('publish', number)
     await cluster.run(80_000)
     assert.deepEqual([handled, sender.stats().warnings['message-failed']], [[], 1])
-    assert.match(warnings.join(), /^broadcasts to m-2 were dropped, .* within 60 s\. It's probably overloaded/)
+    assert.match(warnings.join(), /^broadcasts to m-2 were dropped, .* within 60 s\. Either it's overloaded.*rebooted/)
   })
 
   it('causes no warning if only a send is dropped, because that rejects', async () => {
