@@ -21,8 +21,7 @@ export interface Counts {
   readonly residentBytes: number
 }
 
-/** The unit of times in /proc/<pid>/stat, which is 10 ms on all common Linux systems. */
-const TICK_MS = 10
+const NS_PER_MS = 1_000_000
 const PAGE_BYTES = 4096
 
 /** Starts counting the packets that are sent in the namespace. */
@@ -36,13 +35,12 @@ export function readCounts({ prefix }: Place, pids: readonly number[]): Counts {
   const [tcpPackets, tcpBytes] = countsOf(table, 'tcp|6')
   const tcpStreams = activeOpens(runAt(prefix, ['cat', '/proc/net/snmp']))
   const atMs = performance.now()
-  let cpuMs = 0
+  const cpuMs = readCpuMs(pids)
   let wakeUps = 0
   let residentBytes = 0
   for (const pid of pids) {
-    // The fields after the name of the program, which is in brackets. utime and stime are the 12th and 13th of them.
+    // The fields after the name of the program, which is in brackets. rss is the 22nd of them.
     const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ') ?? []
-    cpuMs += (Number(fields[11]) + Number(fields[12])) * TICK_MS
     residentBytes += Number(fields[21]) * PAGE_BYTES
     for (const thread of readdirSync(`/proc/${pid}/task`)) {
       const status = readFileSync(`/proc/${pid}/task/${thread}/status`, 'latin1')
@@ -50,6 +48,19 @@ export function readCounts({ prefix }: Place, pids: readonly number[]): Counts {
     }
   }
   return { atMs, udpPackets, udpBytes, tcpStreams, tcpPackets, tcpBytes, cpuMs, wakeUps, residentBytes }
+}
+
+/** Returns the processor time that the current threads of these processes have used in total. /proc/<pid>/stat would
+ *  round down to ticks of 10 ms, and a Go member needs only a few ticks to join. So we read schedstat instead. */
+export function readCpuMs(pids: readonly number[]): number {
+  let cpuNs = 0
+  for (const pid of pids) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
+      const [runningNs] = readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1').split(' ')
+      cpuNs += Number(runningNs)
+    }
+  }
+  return cpuNs / NS_PER_MS
 }
 
 /** Returns the counts of a rule.
