@@ -79,8 +79,10 @@ async function compare(columns: readonly string[], measure: (kind: Kind) => Prom
   return trials
 }
 
-/** Returns the value of each of `SEPARATE_COLUMNS`. Each column includes the one before it, and only the last includes
- *  what a process used before its join, such as loading Node.js. */
+/**
+ * Returns the value of each of `SEPARATE_COLUMNS`. Each column includes the one before it, and only the last includes
+ * what a process used before its join, such as loading Node.js.
+ */
 async function measureSeparateProcesses(kind: Kind): Promise<number[]> {
   const members = Number(values.processes)
   const cluster = await Cluster.start({ kind, members, secretKey: randomBytes(32).toString('base64') })

@@ -30,8 +30,10 @@ const DEFAULTS = {
   members: 4,
   /** Broadcasts a second from each member, but at most one in each turn of its event loop. */
   rate: 20,
-  /** How many members are overloaded, either by HTTP requests that each spin for `requestMs`, or by blocking
-   *  each turn of their event loop for `turnMs`. */
+  /**
+   * How many members are overloaded, either by HTTP requests that each spin for `requestMs`, or by blocking
+   * each turn of their event loop for `turnMs`.
+   */
   busy: 0,
   requestMs: 0,
   turnMs: 0,

@@ -50,8 +50,10 @@ export function readCounts({ prefix }: Place, pids: readonly number[]): Counts {
   return { atMs, udpPackets, udpBytes, tcpStreams, tcpPackets, tcpBytes, cpuMs, wakeUps, residentBytes }
 }
 
-/** Returns the processor time that the current threads of these processes have used in total. /proc/<pid>/stat would
- *  round down to ticks of 10 ms, and a Go member needs only a few ticks to join. So we read schedstat instead. */
+/**
+ * Returns the processor time that the current threads of these processes have used in total. /proc/<pid>/stat would
+ * round down to ticks of 10 ms, and a Go member needs only a few ticks to join. So we read schedstat instead.
+ */
 export function readCpuMs(pids: readonly number[]): number {
   let cpuNs = 0
   for (const pid of pids) {
@@ -63,16 +65,20 @@ export function readCpuMs(pids: readonly number[]): number {
   return cpuNs / NS_PER_MS
 }
 
-/** Returns the counts of a rule.
- *  @param protocol the name and the number of the protocol, because versions of iptables print one or the other */
+/**
+ * Returns the counts of a rule.
+ * @param protocol the name and the number of the protocol, because versions of iptables print one or the other
+ */
 function countsOf(table: string, protocol: string): readonly [packets: number, bytes: number] {
   const line = new RegExp(`^\\s*(\\d+)\\s+(\\d+)\\s+(?:${protocol})\\s`, 'm').exec(table)
   if (line === null) throw new Error(`no iptables rule for ${protocol}:\n${table}`)
   return [Number(line[1]), Number(line[2])]
 }
 
-/** Returns the number of TCP connections that were opened. Two lines begin with `Tcp:`, one with names and one with
- *  values. */
+/**
+ * Returns the number of TCP connections that were opened. Two lines begin with `Tcp:`, one with names and one with
+ * values.
+ */
 function activeOpens(snmp: string): number {
   const [names = '', values = ''] = snmp.split('\n').filter((line) => line.startsWith('Tcp:'))
   return Number(values.split(' ')[names.split(' ').indexOf('ActiveOpens')])

@@ -73,6 +73,7 @@ export class Heap<Entry extends HeapEntry> {
       earliest.index = index
       index = child
     }
+
     entries[index] = entry
     entry.index = index
   }

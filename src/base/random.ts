@@ -20,6 +20,7 @@ export class Random {
       mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35)
       return (mixed ^ (mixed >>> 16)) >>> 0
     }
+
     this.#a = next()
     this.#b = next()
     this.#c = next()
@@ -44,8 +45,10 @@ export class Random {
     return this.uint32() / 0x1_0000_0000
   }
 
-  /** Returns an integer from 0 up to but not including `bound`. The bias is less than `bound / 2^32`.
-   *  @param bound at least 1 */
+  /**
+   * Returns an integer from 0 up to but not including `bound`. The bias is less than `bound / 2^32`.
+   * @param bound at least 1
+   */
   below(bound: number): number {
     return Math.floor(this.fraction() * bound)
   }

@@ -7,9 +7,11 @@ const MAX_NAMES_LISTED = 16
 /** Maximum number of different letters in two similar names. */
 const MAX_DISTANCE = 2
 
-/** Returns the error for a name that does not exist. The error does not contain the value, because the value of a
- *  misspelt option can be an encryption key.
- *  @param kind what the name is, such as `option` */
+/**
+ * Returns the error for a name that does not exist. The error does not contain the value, because the value of a
+ * misspelt option can be an encryption key.
+ * @param kind what the name is, such as `option`
+ */
 export function unknownName(kind: string, name: string, known: Iterable<string>): OptionsError {
   const names = [...known]
   const similar = similarName(name, names)
@@ -20,8 +22,10 @@ export function unknownName(kind: string, name: string, known: Iterable<string>)
   return new OptionsError(name, undefined, message, message)
 }
 
-/** Returns the most similar known name. If no known name is similar, but exactly one contains `name`, returns that
- *  one. */
+/**
+ * Returns the most similar known name. If no known name is similar, but exactly one contains `name`, returns that
+ * one.
+ */
 function similarName(name: string, known: readonly string[]): string | undefined {
   const wanted = name.toLowerCase()
   let best: string | undefined
@@ -33,6 +37,7 @@ function similarName(name: string, known: readonly string[]): string | undefined
       bestDistance = distance
     }
   }
+
   if (best !== undefined) return best
   const longer = known.filter((candidate) => candidate.toLowerCase().includes(wanted))
   return longer.length === 1 ? longer[0] : undefined

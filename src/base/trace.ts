@@ -4,8 +4,10 @@ import { printable } from './text.ts'
 
 type Trace = (format: string, ...values: unknown[]) => void
 
-/** Returns a function that writes lines for `rollcall:<topic>`, or does nothing if the topic is off. The format has
- *  `%s`, `%d` and `%o` as in `debug`. */
+/**
+ * Returns a function that writes lines for `rollcall:<topic>`, or does nothing if the topic is off. The format has
+ * `%s`, `%d` and `%o` as in `debug`.
+ */
 export function tracer(topic: string): Trace {
   const name = `rollcall:${topic}`
   // If the topic is off, `createDebug` is not called, because it opens stderr. An import should not do that.

@@ -3,9 +3,11 @@
 import { BUSY_MS } from '../swim/swim.ts'
 
 const PERIOD_MS = 20_000
-/** The share of a period that short pauses must take for a warning. With the `lan` profile, this happens if each turn
- *  of the event loop takes 100 ms or longer. The shares are small, because only the part of a pause after a due timer
- *  is measured. */
+/**
+ * The share of a period that short pauses must take for a warning. With the `lan` profile, this happens if each turn
+ * of the event loop takes 100 ms or longer. The shares are small, because only the part of a pause after a due timer
+ * is measured.
+ */
 const BUSY_SHARE = 0.15
 /** The same threshold for when the pauses exceed the process's CPU time, which means its own work isn't the cause. */
 const WAITING_SHARE = 0.04
@@ -16,8 +18,10 @@ export class OverloadCheck {
   #totalMs = 0
   #longestMs = 0
 
-  /** Counts a local pause. Returns a warning message if there were many short pauses in the last period.
-   *  @param cpuMs the CPU time that this process has used since its start. Default: a whole core */
+  /**
+   * Counts a local pause. Returns a warning message if there were many short pauses in the last period.
+   * @param cpuMs the CPU time that this process has used since its start. Default: a whole core
+   */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {
     if (lengthMs > BUSY_MS) return undefined
     const [totalMs, longestMs] = [this.#totalMs, this.#longestMs]
@@ -27,6 +31,7 @@ export class OverloadCheck {
       this.#longestMs = Math.max(longestMs, lengthMs)
       return undefined
     }
+
     const usedMs = cpuMs - this.#start.cpuMs
     this.#start = { at: now, cpuMs }
     this.#totalMs = 0
@@ -37,6 +42,7 @@ export class OverloadCheck {
       const problem = `this process stalled repeatedly in the last ${period}, but used only ${used}`
       return `${problem}. Check for CPU throttling (a low CPU limit) or synchronous I/O`
     }
+
     if (totalMs < BUSY_SHARE * periodMs) return undefined
     const problem = `the event loop was blocked repeatedly over the last ${period}, for up to ${Math.round(longestMs)} ms at a time`
     return `${problem}. Look for CPU-heavy synchronous code`

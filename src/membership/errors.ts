@@ -3,9 +3,11 @@ import type * as errors from '../base/errors.ts'
 import { BaseError } from '../base/errors.ts'
 import type { KeyringError } from './gossip/keyring.ts'
 
-/** Any of rollcall's errors. Compare `code`, because messages can change between versions. That also narrows the type:
- *  if `code` is `ERR_JOIN`, for example, the error has `failures`. If there's an underlying error, it's in `cause`. Line
- *  breaks and control characters in the message are escaped. */
+/**
+ * Any of rollcall's errors. Compare `code`, because messages can change between versions. That also narrows the type:
+ * if `code` is `ERR_JOIN`, for example, the error has `failures`. If there's an underlying error, it's in `cause`. Line
+ * breaks and control characters in the message are escaped.
+ */
 export type MembershipError =
   | errors.ClosedError
   | errors.JoinError

@@ -16,9 +16,11 @@ type Lookup = (name: string, options: { all: true }) => Promise<readonly { reado
 /** Resolves when the latest lookup has ended, even if its signal was aborted before. */
 let latest: Promise<unknown> = Promise.resolve()
 
-/** Returns all addresses of `name` without duplicates, in the order of the resolver. If `name` is an IP address,
- *  returns this address. Rejects with a `TransportError` if there is no address, and with the signal's reason if
- *  `signal` is aborted first. If the lookup has not begun by then, it never starts. */
+/**
+ * Returns all addresses of `name` without duplicates, in the order of the resolver. If `name` is an IP address,
+ * returns this address. Rejects with a `TransportError` if there is no address, and with the signal's reason if
+ * `signal` is aborted first. If the lookup has not begun by then, it never starts.
+ */
 export async function resolveName(
   name: string,
   signal?: AbortSignal,

@@ -14,8 +14,10 @@ export interface Page {
   send<Result>(method: string, params?: object): Promise<Result>
 }
 
-/** Starts Chromium. Returns a function that opens a page. The commands of its DevTools protocol go through a pipe: each
- *  is JSON with a zero byte at the end. */
+/**
+ * Starts Chromium. Returns a function that opens a page. The commands of its DevTools protocol go through a pipe: each
+ * is JSON with a zero byte at the end.
+ */
 export async function startBrowser(t: TestContext): Promise<(url: string) => Promise<Page>> {
   const profile = temporaryFolder('chromium')
   const options = ['--headless', '--no-sandbox', '--remote-debugging-pipe', `--user-data-dir=${profile.path}`]

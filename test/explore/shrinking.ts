@@ -6,9 +6,11 @@ import type { Trial } from './schedules.ts'
 
 const MAX_RUNS = 400
 
-/** Returns the smallest failing trial that was found.
- *  @param trial a failing trial
- *  @param fails runs a trial and returns true if it fails in the same way */
+/**
+ * Returns the smallest failing trial that was found.
+ * @param trial a failing trial
+ * @param fails runs a trial and returns true if it fails in the same way
+ */
 export async function shrinkTrial(trial: Trial, fails: (smaller: Trial) => Promise<boolean>): Promise<Trial> {
   let smallest = trial
   let runs = 0
@@ -49,8 +51,10 @@ async function shrinkFaults(smallest: () => Trial, attempt: Attempt): Promise<vo
   }
 }
 
-/** Removes a member and the faults that refer to it, and renumbers the members after it. Returns `undefined` if too few
- *  members are left. */
+/**
+ * Removes a member and the faults that refer to it, and renumbers the members after it. Returns `undefined` if too few
+ * members are left.
+ */
 function withoutMember(trial: Trial, removed: number): Trial | undefined {
   if (trial.members <= 2 || removed > trial.members) return undefined
   const faults = trial.faults.flatMap((fault): Fault[] => {

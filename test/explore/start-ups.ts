@@ -254,8 +254,10 @@ class StartUpRun {
     return this.#staying.every(({ local }) => pod.member(local.name) !== undefined)
   }
 
-  /** Returns true if a newcomer with the same key had to start a second cluster, which this one may have joined. Its
-   *  last connection attempt can time out over 3 s after the outage. */
+  /**
+   * Returns true if a newcomer with the same key had to start a second cluster, which this one may have joined. Its
+   * last connection attempt can time out over 3 s after the outage.
+   */
   #isExcused({ hasWrongKey }: Starter): boolean {
     const { outage, outageMs } = this.#plan
     const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && hasWrongKey)

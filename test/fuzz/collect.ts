@@ -61,8 +61,10 @@ const memberOutcome: OutcomeOf = async (input) => {
   return words
 }
 
-/** Removes parts of the input, large ones first, as long as the outcome stays the same. Returns `undefined` if the
- *  input alone has no outcome, because it depends on earlier inputs. */
+/**
+ * Removes parts of the input, large ones first, as long as the outcome stays the same. Returns `undefined` if the
+ * input alone has no outcome, because it depends on earlier inputs.
+ */
 async function shortened(input: Input, outcome: OutcomeOf): Promise<Input | undefined> {
   const expected = await outcome(input)
   if (expected === '') return undefined

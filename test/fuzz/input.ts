@@ -9,11 +9,13 @@ import type { WireSecurity } from '../../src/wire/packet.ts'
 export const CLUSTERS = ['plain', 'labelled', 'encrypted', 'both'] as const
 export type ClusterKind = (typeof CLUSTERS)[number]
 
-/** How the bytes arrive.
- *  - `packet`: in a UDP packet
- *  - `stream`: on a TCP connection that another process has opened
- *  - `response`: on a TCP connection that the member has opened
- *  - `serf`, `tags`, `payload`: only in the decoder for them */
+/**
+ * How the bytes arrive.
+ * - `packet`: in a UDP packet
+ * - `stream`: on a TCP connection that another process has opened
+ * - `response`: on a TCP connection that the member has opened
+ * - `serf`, `tags`, `payload`: only in the decoder for them
+ */
 export const CHANNELS = ['packet', 'stream', 'response', 'serf', 'tags', 'payload'] as const
 export type Channel = (typeof CHANNELS)[number]
 
@@ -42,8 +44,10 @@ export function formatInput({ channel, cluster, bytes }: Input): string {
   return `${channel} ${cluster} ${Buffer.from(bytes).toString('hex')}`
 }
 
-/** Parses inputs in text form, one per line. Ignores empty lines and lines that begin with `#`. Throws if a line is
- *  invalid. */
+/**
+ * Parses inputs in text form, one per line. Ignores empty lines and lines that begin with `#`. Throws if a line is
+ * invalid.
+ */
 export function parseInputs(text: string): Input[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'))
   return lines.map((line) => {

@@ -25,8 +25,10 @@ const SHARES: Readonly<Record<TargetName | 'live', number>> = {
 }
 /** How much the heap may grow during a run. V8 keeps compiled code and its statistics. */
 const MAX_GROWTH_BYTES = 8 * 2 ** 20
-/** The time limit for one input, which is long enough for a busy machine. A TCP message is decoded three times and
- *  encoded again. */
+/**
+ * The time limit for one input, which is long enough for a busy machine. A TCP message is decoded three times and
+ * encoded again.
+ */
 const MAX_INPUT_MS = 3000
 const HANGS_AFTER_MS = 20_000
 const WARM_UP_INPUTS = 6000

@@ -13,8 +13,10 @@ export interface Span {
 const MAX_SPANS = 400
 const MAX_DEPTH = 12
 
-/** Returns all values from offset `at`, each one before the values that it contains. Stops at the first malformed
- *  value. */
+/**
+ * Returns all values from offset `at`, each one before the values that it contains. Stops at the first malformed
+ * value.
+ */
 export function spansOf(bytes: Uint8Array, at: number): Span[] {
   const spans: Span[] = []
   let next: number | undefined = at
@@ -22,8 +24,10 @@ export function spansOf(bytes: Uint8Array, at: number): Span[] {
   return spans
 }
 
-/** Adds the value at `at` and the values that it contains to `spans`. Returns the offset after it, or `undefined` if it
- *  is malformed. */
+/**
+ * Adds the value at `at` and the values that it contains to `spans`. Returns the offset after it, or `undefined` if it
+ * is malformed.
+ */
 function read(bytes: Uint8Array, at: number, spans: Span[], depth: number): number | undefined {
   const head = headAt(bytes, at)
   if (head === undefined || depth > MAX_DEPTH || spans.length >= MAX_SPANS) return undefined

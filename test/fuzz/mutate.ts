@@ -8,8 +8,10 @@ export const MAX_DATAGRAM_BYTES = 65_507
 
 type Mutation = (bytes: Uint8Array, random: Random, other: () => Uint8Array) => Uint8Array
 
-/** Applies one to four mutations.
- *  @param other returns another input, whose end can replace the end of this one */
+/**
+ * Applies one to four mutations.
+ * @param other returns another input, whose end can replace the end of this one
+ */
 export function mutated(bytes: Uint8Array, random: Random, other: () => Uint8Array): Uint8Array {
   let result = bytes
   for (let left = 1 + random.below(3) + (random.below(8) === 0 ? 1 : 0); left > 0; left--) {

@@ -37,8 +37,10 @@ export interface TargetRun {
   finished?(input: Input, to: string): void
 }
 
-/** Runs the inputs.
- *  @throws Violation if an invariant does not hold after an input */
+/**
+ * Runs the inputs.
+ * @throws Violation if an invariant does not hold after an input
+ */
 export function runTarget(run: TargetRun): Promise<TargetReport> {
   return run.target === 'member' ? runMembers(run) : runDecoder(run, run.target)
 }
@@ -89,8 +91,10 @@ function memberChannel(number: number): Channel {
   return place < 14 ? 'packet' : place < 18 ? 'stream' : 'response'
 }
 
-/** Runs the given inputs in the decoders, and in a member of each kind of cluster.
- *  @throws Violation if an invariant does not hold */
+/**
+ * Runs the given inputs in the decoders, and in a member of each kind of cluster.
+ * @throws Violation if an invariant does not hold
+ */
 export async function replay(inputs: readonly Input[]): Promise<string[]> {
   const lines = inputs.map((input) => `${formatInput(input).slice(0, 60)} -> ${feedDecoders(input, new Random(1))}`)
   for (const cluster of CLUSTERS) {

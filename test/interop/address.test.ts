@@ -5,8 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { interopTest } from './support/cluster.ts'
 import { lacksNamespaces, Network, type Place } from './support/netns.ts'
 
-/** The members are bound to `0.0.0.0`. As in Docker Swarm, each machine has a second network, which leads to the default
- *  route and has the same address on all machines. */
+/**
+ * The members are bound to `0.0.0.0`. As in Docker Swarm, each machine has a second network, which leads to the default
+ * route and has the same address on all machines.
+ */
 interopTest(
   'D-81: members on two networks advertise the address at which they reach each other, also after it has changed',
   async (cluster) => {

@@ -7,8 +7,10 @@ import { freshHost, type Program } from './support/members.ts'
 
 const DELAYS_MS = [10, 40] as const
 
-/** Starts a relay that forwards packets after a delay and connections at once. A member that advertises the relay's
- *  address receives each packet that much later, so a round trip takes the sum of both members' delays. */
+/**
+ * Starts a relay that forwards packets after a delay and connections at once. A member that advertises the relay's
+ * address receives each packet that much later, so a round trip takes the sum of both members' delays.
+ */
 async function startRelay(delayMs: number, to: string): Promise<{ readonly address: string; close(): void }> {
   const host = freshHost()
   const udp = createSocket('udp4')

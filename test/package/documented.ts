@@ -4,9 +4,11 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './built.ts'
 
-/** Returns the first code block in a language, after making some replacements in it.
- *  @param place a page under docs/, such as `recipes/cron.md`. Add `#` and a heading's text to look only in that section
- *  @throws if there's no such block, or it lacks one of the texts to replace */
+/**
+ * Returns the first code block in a language, after making some replacements in it.
+ * @param place a page under docs/, such as `recipes/cron.md`. Add `#` and a heading's text to look only in that section
+ * @throws if there's no such block, or it lacks one of the texts to replace
+ */
 export function codeIn(place: string, language = 'ts', replacements: Record<string, string> = {}): string {
   const [page = '', heading] = place.split('#')
   const text = readFileSync(join(ROOT, 'docs', page), 'utf8')

@@ -4,8 +4,10 @@ import { parseArgs } from 'node:util'
 import { Membership } from '../../src/index.ts'
 import { measureHeap, mebibytes } from '../fuzz/heap.ts'
 
-/** The heap is measured after each part. The first half is the warm-up, because V8 compiles and optimises for some
- *  thousand members. */
+/**
+ * The heap is measured after each part. The first half is the warm-up, because V8 compiles and optimises for some
+ * thousand members.
+ */
 const PARTS = 10
 /** Heap growth per member in the second half. Even the smallest leak, one object and a reference to it, takes more. */
 const MAX_BYTES_PER_MEMBER = 100

@@ -7,8 +7,10 @@ import { Cluster } from '../../src/sim/cluster.ts'
 
 const MEMBERS = 6
 const PAUSES_MS = [2000, 5000, 30_000] as const
-/** Suspicions in this time after the pause count as caused by it. Long enough for a member's own probes, and too short
- *  for suspicions that it has received from others. */
+/**
+ * Suspicions in this time after the pause count as caused by it. Long enough for a member's own probes, and too short
+ * for suspicions that it has received from others.
+ */
 const WATCH_MS = 5000
 const SETTLE_MS = 180_000
 

@@ -18,8 +18,10 @@ export interface Contact {
   isConnected(): boolean
 }
 
-/** Returns a function that begins a contact as soon as the limit allows it, and resolves then. `begin` returns
- *  `undefined` if there's nothing to do. */
+/**
+ * Returns a function that begins a contact as soon as the limit allows it, and resolves then. `begin` returns
+ * `undefined` if there's nothing to do.
+ */
 export function parallelLimit(driver: Pick<Driver, 'after'>) {
   const waiting: (() => void)[] = []
   let limit = FIRST_LIMIT
@@ -27,11 +29,13 @@ export function parallelLimit(driver: Pick<Driver, 'after'>) {
   const beginNext = (): void => {
     while (counted.size < limit && waiting.length > 0) waiting.shift()?.()
   }
+
   const release = (contact: Contact): void => {
     counted.get(contact)?.()
     counted.delete(contact)
     beginNext()
   }
+
   const count = (contact: Contact, checksLeft: number): void => {
     const check = (): void => {
       if (!contact.isConnected()) limit = Math.min(limit + 1, MAX_LIMIT)
@@ -40,6 +44,7 @@ export function parallelLimit(driver: Pick<Driver, 'after'>) {
     }
     counted.set(contact, driver.after(SLOW_MS, check))
   }
+
   return (begin: () => Contact | undefined): Promise<void> =>
     new Promise((resolve) => {
       waiting.push(() => {

@@ -1,15 +1,19 @@
 // The types of `new Membership<Messages>()`. Without a type argument, `Messages` is `any`, and nothing is checked.
 import type { Payload } from '../payloads.ts'
 
-/** The shape of the type argument in `new Membership<Messages>()`. It maps each message or user event name to a
- *  function from payload to response. */
+/**
+ * The shape of the type argument in `new Membership<Messages>()`. It maps each message or user event name to a
+ * function from payload to response.
+ */
 export type MessageTypes<Messages> = { readonly [Name in keyof Messages]: (payload: never) => unknown }
 
 /** @inline */
 type Signature = (payload: never) => unknown
 
-/** The `payload` and `options` arguments of `send`, `sendToAll` or `sendEvent`. The payload is optional if the message
- *  doesn't require one. */
+/**
+ * The `payload` and `options` arguments of `send`, `sendToAll` or `sendEvent`. The payload is optional if the message
+ * doesn't require one.
+ */
 export type Sent<Type extends Signature, Options> = 0 extends 1 & Type
   ? [payload?: Payload, options?: Options]
   : [] extends Parameters<Type>

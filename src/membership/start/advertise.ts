@@ -8,15 +8,19 @@ import type { ResolvedOptions } from '../options.ts'
 
 interface Advertised {
   readonly ip: Uint8Array
-  /** Returns true if `ip` is an address of this machine. Absent if `advertise` or `bind` sets the advertised address,
-   *  which then never changes. */
+  /**
+   * Returns true if `ip` is an address of this machine. Absent if `advertise` or `bind` sets the advertised address,
+   * which then never changes.
+   */
   readonly isOwnIp?: (ip: Uint8Array) => boolean
   /** The warnings to emit after the start. */
   readonly warnings: readonly { readonly code: WarningCode; readonly message: string }[]
 }
 
-/** Returns the ranges of addresses that members may have, or `undefined` if all addresses are allowed. Without
- *  `allowedCidrs`, a member that accepts plain text allows only private addresses and those of its machine. */
+/**
+ * Returns the ranges of addresses that members may have, or `undefined` if all addresses are allowed. Without
+ * `allowedCidrs`, a member that accepts plain text allows only private addresses and those of its machine.
+ */
 export function allowedRanges(
   { allowedCidrs, keyring, keyringPath, verifyIncoming, advertise, bind }: ResolvedOptions,
   host: Pick<Host, 'ownAddresses'>,
@@ -27,9 +31,11 @@ export function allowedRanges(
   return [...NOT_PUBLIC, ...own.filter((ip) => kindOf(ip) === 'public').map((ip) => ({ ip, bits: 8 * ip.length }))]
 }
 
-/** Returns the address of the option `advertise`, or that of `bind`, or one that the host chooses if `bind` is a
- *  wildcard.
- *  @throws TransportError if the machine has no address that other members could reach */
+/**
+ * Returns the address of the option `advertise`, or that of `bind`, or one that the host chooses if `bind` is a
+ * wildcard.
+ * @throws TransportError if the machine has no address that other members could reach
+ */
 export async function chooseAdvertised(
   { advertise, bind, keyring, keyringPath }: ResolvedOptions,
   host: Pick<Host, 'reachableAddress' | 'ownAddresses'>,
@@ -39,11 +45,13 @@ export async function chooseAdvertised(
   if (ip === undefined) {
     throw new TransportError(`couldn't find an address for ${bind.key} that peers can reach: set 'advertise'`)
   }
+
   const warnings: Advertised['warnings'][number][] = []
   if (kindOf(ip) === 'public' && keyring === undefined && keyringPath === undefined) {
     const message = `this member advertises the public address ${formatIp(ip)} without encryption, so peers reject it unless it's in their allowedCidrs. Set 'secretKey'`
     warnings.push({ code: 'unencrypted-public', message })
   }
+
   if (given !== undefined) return { ip, warnings }
   const isOwnIp = (wanted: Uint8Array): boolean => {
     const key = formatIp(wanted)

@@ -21,8 +21,10 @@ export function addressOf(host: string | undefined, port: number | undefined): A
   return address
 }
 
-/** Returns the host to pass to Node.js to send a packet to `to`. Returns `undefined` if a UDP socket that is bound to
- *  `local` cannot send to the address family of `to`. */
+/**
+ * Returns the host to pass to Node.js to send a packet to `to`. Returns `undefined` if a UDP socket that is bound to
+ * `local` cannot send to the address family of `to`.
+ */
 export function sendableHost(local: Uint8Array, to: Address): string | undefined {
   if (local.length === 4) return isIpv4(to.ip) ? to.host : undefined
   if (!isIpv4(to.ip)) return to.host

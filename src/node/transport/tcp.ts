@@ -8,13 +8,17 @@ import { bindError, isTemporary } from '../socket-errors.ts'
 import { addressOf } from './peer-address.ts'
 import { TcpStream } from './stream.ts'
 
-/** The maximum number of accepted connections at a time. Further connections are closed immediately, so that an
- *  attacker cannot use up all file descriptors. Only a flood reaches this limit, because a member keeps at most 127
- *  streams (driver/streams.ts) and 512 connections for messages. */
+/**
+ * The maximum number of accepted connections at a time. Further connections are closed immediately, so that an
+ * attacker cannot use up all file descriptors. Only a flood reaches this limit, because a member keeps at most 127
+ * streams (driver/streams.ts) and 512 connections for messages.
+ */
 const MAX_ACCEPTED = 1024
-/** The maximum number of new connections that wait until this process accepts them. In a join burst, many members
- *  connect at once. And a blocked process whose queue is full looks like a failed machine, so this is the most that
- *  Linux allows by default. */
+/**
+ * The maximum number of new connections that wait until this process accepts them. In a join burst, many members
+ * connect at once. And a blocked process whose queue is full looks like a failed machine, so this is the most that
+ * Linux allows by default.
+ */
 const BACKLOG = 4096
 
 const trace = tracer('node:tcp')
@@ -26,8 +30,10 @@ interface ListenerHandlers {
   failed(error: Error): void
 }
 
-/** Binds TCP to `local`, exclusively. Port 0 selects any free port. Connections are rejected until `start` is called.
- *  Rejects with a `TransportError` if the address cannot be bound. */
+/**
+ * Binds TCP to `local`, exclusively. Port 0 selects any free port. Connections are rejected until `start` is called.
+ * Rejects with a `TransportError` if the address cannot be bound.
+ */
 export function listenTcp(local: Address, maxAccepted: number = MAX_ACCEPTED): Promise<TcpListener> {
   return new Promise((resolve, reject) => {
     // A peer can close its side after its request, and still wait for the reply.

@@ -16,14 +16,18 @@ const ADJUSTMENT_SAMPLES = 20
 const MIN_HEIGHT = 10e-6
 const FILTER_SAMPLES = 3
 const GRAVITY_RHO = 150
-/** Coordinates count as equal if their distance is at most this many seconds. Shorter round-trip times are raised to
- *  this value. */
+/**
+ * Coordinates count as equal if their distance is at most this many seconds. Shorter round-trip times are raised to
+ * this value.
+ */
 const ZERO = 1e-6
 /** The longest round-trip time that is accepted, in seconds. */
 const MAX_RTT = 10
 
-/** No number in an accepted coordinate, or in the coordinate of this member, is larger than this.
- *  Differs (D-33): Serf has no such limit. */
+/**
+ * No number in an accepted coordinate, or in the coordinate of this member, is larger than this.
+ * Differs (D-33): Serf has no such limit.
+ */
 const MAX_DISTANCE = 2 * MAX_RTT
 
 const NANOSECONDS = 1e9
@@ -33,8 +37,10 @@ export function freshCoordinate(dimensions: number = DIMENSIONS): Coordinate {
   return { vector: new Array<number>(dimensions).fill(0), error: MAX_ERROR, adjustment: 0, height: MIN_HEIGHT }
 }
 
-/** Returns the predicted round-trip time between two coordinates with the same dimensions, truncated to nanoseconds as
- *  in Serf. */
+/**
+ * Returns the predicted round-trip time between two coordinates with the same dimensions, truncated to nanoseconds as
+ * in Serf.
+ */
 export function distance(one: Coordinate, other: Coordinate): number {
   const raw = rawDistance(one, other)
   const adjusted = raw + one.adjustment + other.adjustment
@@ -51,8 +57,10 @@ export class Vivaldi {
   #adjustmentAt = 0
   #own: Coordinate
 
-  /** @param random for the direction in which members with equal coordinates move apart
-   *  @param start the first coordinate of this member, which also sets the number of dimensions */
+  /**
+   * @param random for the direction in which members with equal coordinates move apart
+   * @param start the first coordinate of this member, which also sets the number of dimensions
+   */
   constructor(random: Random, start: Coordinate = freshCoordinate()) {
     this.#random = random
     this.#origin = freshCoordinate(start.vector.length)
@@ -64,24 +72,29 @@ export class Vivaldi {
     return this.#own
   }
 
-  /** Corrects the coordinate of this member by the round-trip time to the member `name`. If a value is rejected,
-   *  changes nothing and returns the reason.
-   *  @param other the member's coordinate */
+  /**
+   * Corrects the coordinate of this member by the round-trip time to the member `name`. If a value is rejected,
+   * changes nothing and returns the reason.
+   * @param other the member's coordinate
+   */
   update(name: string, other: Coordinate, rttSeconds: number): string | undefined {
     const problem = problemOf(other, this.#own.vector.length)
     if (problem !== undefined) return problem
     if (!(rttSeconds >= 0 && rttSeconds <= MAX_RTT)) return `the round-trip time is ${rttSeconds} s`
+
     const samples = [...(this.#filters.get(name) ?? []), rttSeconds].slice(-FILTER_SAMPLES)
     const rtt = medianOf(samples)
     const { vector, error, adjustment, height } = this.#own
     const draft: Draft = { vector: vector.slice(), error, adjustment, height }
     this.#applyRtt(draft, other, rtt)
     const sample = rtt - rawDistance(draft, other)
+
     // The adjustment is limited, not rejected. It depends on earlier samples, so the next round-trip times would be
     // rejected too.
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(sample)))
     this.#applyGravity(draft)
     const isNumber = hasOnlyNumbers(draft)
+
     // The height can change too much if the other coordinate is very near, because the change is divided by the
     // distance.
     if (isNumber && !isNear(draft)) {
@@ -98,8 +111,10 @@ export class Vivaldi {
     this.#filters.delete(name)
   }
 
-  /** The Vivaldi step: moves `draft` towards `other` or away from it, and updates the error. The move is short if the
-   *  error of this member is small compared to that of `other`. */
+  /**
+   * The Vivaldi step: moves `draft` towards `other` or away from it, and updates the error. The move is short if the
+   * error of this member is small compared to that of `other`.
+   */
   #applyRtt(draft: Draft, other: Coordinate, measured: number): void {
     const { error } = draft
     const expected = distance(draft, other)
@@ -111,8 +126,10 @@ export class Vivaldi {
     this.#move(draft, FORCE_SHARE * weight * (rtt - expected), other)
   }
 
-  /** Returns half the average difference between measured and predicted round-trip times, including the new `sample`.
-   *  As in Serf, missing samples count as 0. */
+  /**
+   * Returns half the average difference between measured and predicted round-trip times, including the new `sample`.
+   * As in Serf, missing samples count as 0.
+   */
   #adjustmentWith(sample: number): number {
     let sum = 0
     for (let at = 0; at < ADJUSTMENT_SAMPLES; at++) {

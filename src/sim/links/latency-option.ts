@@ -11,8 +11,10 @@ export interface UniformLatency {
   readonly maxMs: number
 }
 
-/** A one-way latency in milliseconds: a fixed number, a uniform range, or a function that draws from your own
- *  distribution, such as `(random) => 5 - 40 * Math.log(1 - random.fraction())`. */
+/**
+ * A one-way latency in milliseconds: a fixed number, a uniform range, or a function that draws from your own
+ * distribution, such as `(random) => 5 - 40 * Math.log(1 - random.fraction())`.
+ */
 export type Latency = number | UniformLatency | ((random: Random) => number)
 
 export function drawLatency(latency: Latency, random: Random): number {
@@ -21,8 +23,10 @@ export function drawLatency(latency: Latency, random: Random): number {
   return latency.minMs + random.fraction() * (latency.maxMs - latency.minMs)
 }
 
-/** Returns the latency if it is valid. If the latency is a function, `drawLatency` checks its results.
- *  @throws OptionsError */
+/**
+ * Returns the latency if it is valid. If the latency is a function, `drawLatency` checks its results.
+ * @throws OptionsError
+ */
 export function checkLatency(option: string, latency: Latency): Latency {
   if (typeof latency === 'function') return latency
   if (typeof latency === 'number') return checkedMs(option, latency)

@@ -9,21 +9,29 @@ import { checkLatency, drawLatency, type Latency, latencyInWords } from './laten
 
 /** The properties of a simulated network link, in one direction. */
 export interface LinkOptions {
-  /** The one-way latency. It's drawn for each packet, so packets can overtake each other, but TCP data stays in order.
-   *  Default: 0.2 to 1 ms. */
+  /**
+   * The one-way latency. It's drawn for each packet, so packets can overtake each other, but TCP data stays in order.
+   * Default: 0.2 to 1 ms.
+   */
   readonly latencyMs?: Latency
-  /** The packet loss rate, from 0 to 1. On a TCP connection, loss only delays the data, because it's retransmitted.
-   *  Default: 0. */
+  /**
+   * The packet loss rate, from 0 to 1. On a TCP connection, loss only delays the data, because it's retransmitted.
+   * Default: 0.
+   */
   readonly lossRatio?: number
   /** The fraction of packets that arrive twice, from 0 to 1. Each copy has its own latency. Default: 0. */
   readonly duplicateRatio?: number
-  /** The fraction of packets that are held back by `reorderMs`, so that later ones overtake them. From 0 to 1. Default:
-   *  0. */
+  /**
+   * The fraction of packets that are held back by `reorderMs`, so that later ones overtake them. From 0 to 1. Default:
+   * 0.
+   */
   readonly reorderRatio?: number
   /** The extra latency of a reordered packet. Default: 10 ms. */
   readonly reorderMs?: Latency
-  /** The largest packet that gets through, from 1 to 65,507 bytes. Use it to simulate a low MTU on a network that drops
-   *  fragments. Default: 65,507, the UDP limit. */
+  /**
+   * The largest packet that gets through, from 1 to 65,507 bytes. Use it to simulate a low MTU on a network that drops
+   * fragments. Default: 65,507, the UDP limit.
+   */
   readonly maxPacketBytes?: number
 }
 
@@ -39,17 +47,23 @@ export interface Transmission {
   readonly bytes: number
 }
 
-/** What a `Rule` does with a transmission: let it through, drop it, or delay it on top of the link's latency. With
- *  several rules, any `drop` wins. */
+/**
+ * What a `Rule` does with a transmission: let it through, drop it, or delay it on top of the link's latency. With
+ * several rules, any `drop` wins.
+ */
 export type LinkDecision = 'pass' | 'drop' | { readonly delayMs: number }
 
-/** A custom network fault that can drop or delay each transmission. Add it with
- *  `sim.simulation.network.links.addRule`. Use `random` rather than `Math.random`, so that the run stays
- *  reproducible. */
+/**
+ * A custom network fault that can drop or delay each transmission. Add it with
+ * `sim.simulation.network.links.addRule`. Use `random` rather than `Math.random`, so that the run stays
+ * reproducible.
+ */
 export type Rule = (transmission: Transmission, random: Random) => LinkDecision
 
-/** Why a link drops a transmission: it's cut, a rule returned `drop`, random loss, or the packet is too large.
- *  @inline */
+/**
+ * Why a link drops a transmission: it's cut, a rule returned `drop`, random loss, or the packet is too large.
+ * @inline
+ */
 export type LinkDrop = 'cut' | 'rule' | 'loss' | 'too-big'
 
 /** What a cut blocks: `all` is UDP and TCP, and `packets` is only UDP. */
@@ -72,8 +86,10 @@ const LAN: Link = {
 
 export const LINK_OPTIONS: readonly (keyof LinkOptions)[] = Object.keys(LAN) as (keyof LinkOptions)[]
 
-/** The links of the simulated network, available as `sim.simulation.network.links`. A machine can always reach
- *  itself. */
+/**
+ * The links of the simulated network, available as `sim.simulation.network.links`. A machine can always reach
+ * itself.
+ */
 export class Links {
   readonly #random: Random
   #default: Link
@@ -87,31 +103,39 @@ export class Links {
     this.#default = resolve(options, LAN)
   }
 
-  /** Sets properties of all links for which `set` was not called. Properties that are not given stay as they are.
-   *  @throws OptionsError
-   *  @internal */
+  /**
+   * Sets properties of all links for which `set` was not called. Properties that are not given stay as they are.
+   * @throws OptionsError
+   * @internal
+   */
   setDefault(options: LinkOptions): void {
     checkFields(options)
     this.#default = resolve(options, this.#default)
   }
 
-  /** Sets properties of the link from one machine to another, in this direction only. Properties that are not given
-   *  stay as they are.
-   *  @throws OptionsError
-   *  @internal */
+  /**
+   * Sets properties of the link from one machine to another, in this direction only. Properties that are not given
+   * stay as they are.
+   * @throws OptionsError
+   * @internal
+   */
   set(from: string, to: string, options: LinkOptions): void {
     checkFields(options)
     put(this.#ownOptions, from, to, resolve(options, this.#linkBetween(from, to)))
   }
 
-  /** Cuts the link from one machine to another, in this direction only.
-   *  @internal */
+  /**
+   * Cuts the link from one machine to another, in this direction only.
+   * @internal
+   */
   cut(from: string, to: string, kind: CutKind = 'all'): void {
     put(this.#cuts, from, to, kind)
   }
 
-  /** Restores all cut links, all links from and to one machine, or the link between two machines in this direction.
-   *  @internal */
+  /**
+   * Restores all cut links, all links from and to one machine, or the link between two machines in this direction.
+   * @internal
+   */
   heal(from?: string, to?: string): void {
     if (from === undefined) {
       this.#cuts.clear()
@@ -134,14 +158,17 @@ export class Links {
     return () => this.#rules.delete(rule)
   }
 
-  /** Returns the latency of a transmission in milliseconds, or why it is dropped.
-   *  @internal */
+  /**
+   * Returns the latency of a transmission in milliseconds, or why it is dropped.
+   * @internal
+   */
   latencyOrDrop(from: string, to: string, carries: Transmission['carries'], bytes: number): number | LinkDrop {
     if (from === to) return LOOPBACK_MS
     if (this.#cuts.size > 0) {
       const cut = this.#cuts.get(from)?.get(to)
       if (cut === 'all' || (cut === 'packets' && carries === 'packet')) return 'cut'
     }
+
     const link = this.#linkBetween(from, to)
     if (carries === 'packet' && bytes > link.maxPacketBytes) return 'too-big'
     let ms = drawLatency(link.latencyMs, this.#random)
@@ -156,16 +183,20 @@ export class Links {
     return link.lossRatio > 0 && this.#random.fraction() < link.lossRatio ? 'loss' : ms
   }
 
-  /** Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered.
-   *  @internal */
+  /**
+   * Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered.
+   * @internal
+   */
   reorderDelay(from: string, to: string): number {
     const { reorderRatio, reorderMs } = this.#linkBetween(from, to)
     const isReordered = from !== to && reorderRatio > 0 && this.#random.fraction() < reorderRatio
     return isReordered ? drawLatency(reorderMs, this.#random) : 0
   }
 
-  /** Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated.
-   *  @internal */
+  /**
+   * Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated.
+   * @internal
+   */
   duplicateLatency(from: string, to: string): number | undefined {
     const { duplicateRatio, latencyMs } = this.#linkBetween(from, to)
     const isDuplicated = from !== to && duplicateRatio > 0 && this.#random.fraction() < duplicateRatio
@@ -203,9 +234,11 @@ function resolve(options: LinkOptions, base: Link): Link {
     const ratio = link[option]
     if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError(option, ratio, 'must be from 0 to 1')
   }
+
   const { maxPacketBytes } = link
-  if (!Number.isInteger(maxPacketBytes) || maxPacketBytes < 1 || maxPacketBytes > MAX_UDP_BYTES)
+  if (!Number.isInteger(maxPacketBytes) || maxPacketBytes < 1 || maxPacketBytes > MAX_UDP_BYTES) {
     throw new OptionsError('maxPacketBytes', maxPacketBytes, `must be a whole number from 1 to ${MAX_UDP_BYTES}`)
+  }
   return link
 }
 

@@ -1,8 +1,10 @@
 // Counts the packets and streams of a network, and defines the observer that writes them to the transcript.
 import type { LinkDrop } from './links.ts'
 
-/** Traffic counters since the simulation began, for the whole network or one machine. A packet counts as sent at its
- *  sender, as delivered at its recipient, and as dropped at the machine that dropped it. */
+/**
+ * Traffic counters since the simulation began, for the whole network or one machine. A packet counts as sent at its
+ * sender, as delivered at its recipient, and as dropped at the machine that dropped it.
+ */
 export class Traffic {
   /** UDP packets sent. */
   readonly sent: PacketCount = { packets: 0, bytes: 0 }
@@ -19,8 +21,10 @@ export class Traffic {
     'no-listener': { packets: 0, bytes: 0 },
     'buffer-full': { packets: 0, bytes: 0 },
   }
-  /** How often faults had an effect other than dropping a packet. The first four are counted at the sender, and the
-   *  rest at the recipient. */
+  /**
+   * How often faults had an effect other than dropping a packet. The first four are counted at the sender, and the
+   * rest at the recipient.
+   */
   readonly effects = {
     /** Packets that were duplicated. */
     duplicated: 0,
@@ -53,15 +57,17 @@ export interface PacketCount {
   bytes: number
 }
 
-/** Why a packet was dropped:
- *  - `cut`: the link was cut.
- *  - `rule`: a `Rule` returned `drop`.
- *  - `loss`: random loss, from `lossRatio`.
- *  - `too-big`: it exceeded the link's `maxPacketBytes`.
- *  - `no-host`: no machine has that address.
- *  - `host-down`: the sender or the recipient was unplugged.
- *  - `no-listener`: the port was closed.
- *  - `buffer-full`: the recipient was paused or too slow, and its socket buffer overflowed. */
+/**
+ * Why a packet was dropped:
+ * - `cut`: the link was cut.
+ * - `rule`: a `Rule` returned `drop`.
+ * - `loss`: random loss, from `lossRatio`.
+ * - `too-big`: it exceeded the link's `maxPacketBytes`.
+ * - `no-host`: no machine has that address.
+ * - `host-down`: the sender or the recipient was unplugged.
+ * - `no-listener`: the port was closed.
+ * - `buffer-full`: the recipient was paused or too slow, and its socket buffer overflowed.
+ */
 export type PacketDrop = LinkDrop | 'no-host' | 'host-down' | 'no-listener' | 'buffer-full'
 
 export type FaultCounters = Traffic['effects']
@@ -73,8 +79,10 @@ export function addPacket(count: PacketCount, bytes: number): void {
 
 /** Receives everything that happens on a network. It must not change the network. */
 export interface NetworkObserver {
-  /** @param from name of the machine
-   *  @param to name of the machine, or the address if no machine has it */
+  /**
+   * @param from name of the machine
+   * @param to name of the machine, or the address if no machine has it
+   */
   packet(outcome: PacketOutcome, from: string, to: string, bytes: Uint8Array): void
   /** @param data what has arrived, if the outcome is `data` */
   stream(outcome: StreamOutcome, from: string, to: string, data?: Uint8Array): void

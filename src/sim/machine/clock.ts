@@ -8,9 +8,11 @@ import type { Schedule, Scheduled } from '../time/schedule.ts'
 /** Limits of `ratio`. A clock outside of these limits is broken rather than drifting. */
 const SLOWEST = 0.1
 const FASTEST = 10
-/** Because of rounding, the virtual time that is computed for a timer can be slightly too early. This time is then
- *  increased in steps until the timer is due. A step is `ROUNDING_MS` plus a share of the virtual time, because the
- *  rounding error grows with the time. */
+/**
+ * Because of rounding, the virtual time that is computed for a timer can be slightly too early. This time is then
+ * increased in steps until the timer is due. A step is `ROUNDING_MS` plus a share of the virtual time, because the
+ * rounding error grows with the time.
+ */
 const ROUNDING_MS = 1e-6
 const ROUNDING_RATIO: number = 4 * Number.EPSILON
 
@@ -30,8 +32,10 @@ class Timer {
 export class HostClock {
   readonly #schedule: Schedule
   readonly #counters: readonly FaultCounters[]
-  /** All timers, in the order in which they were set. An array instead of a `Set`, because a `Set` is reallocated
-   *  repeatedly when entries come and go. */
+  /**
+   * All timers, in the order in which they were set. An array instead of a `Set`, because a `Set` is reallocated
+   * repeatedly when entries come and go.
+   */
   readonly #timers: Timer[] = []
   #ratio = 1
   /** At the last change of `ratio`: the time of this clock, and the virtual time. */
@@ -47,11 +51,14 @@ export class HostClock {
     return this.#ratio
   }
 
-  /** @param ratio milliseconds of this clock per virtual millisecond, 0.1 to 10
-   *  @throws OptionsError */
+  /**
+   * @param ratio milliseconds of this clock per virtual millisecond, 0.1 to 10
+   * @throws OptionsError
+   */
   set ratio(ratio: number) {
-    if (!(ratio >= SLOWEST && ratio <= FASTEST))
+    if (!(ratio >= SLOWEST && ratio <= FASTEST)) {
       throw new OptionsError('ratio', ratio, `must be from ${SLOWEST} to ${FASTEST}, where 1 is an exact clock`)
+    }
     this.#baseTime = this.now()
     this.#baseNow = this.#schedule.now
     this.#ratio = ratio
@@ -76,8 +83,10 @@ export class HostClock {
     }
   }
 
-  /** Returns false if the timer was already removed. The linear search is fast enough, because a machine has few
-   *  timers. */
+  /**
+   * Returns false if the timer was already removed. The linear search is fast enough, because a machine has few
+   * timers.
+   */
   #remove(timer: Timer): boolean {
     const timers = this.#timers
     const place = timers.indexOf(timer)

@@ -4,11 +4,13 @@ import { copyOf } from '../../base/bytes.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Storage } from '../../driver/host.ts'
 
-/** A way for a simulated disk to fail:
- *  - `full`: writes larger than the free space fail.
- *  - `read-only`: all writes fail.
- *  - `sync`: `fsync` fails, so no file can be replaced.
- *  - `stuck`: every operation hangs until the fault is cleared. */
+/**
+ * A way for a simulated disk to fail:
+ * - `full`: writes larger than the free space fail.
+ * - `read-only`: all writes fail.
+ * - `sync`: `fsync` fails, so no file can be replaced.
+ * - `stuck`: every operation hangs until the fault is cleared.
+ */
 export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
 
 /** A process that uses the disk. */
@@ -24,16 +26,20 @@ const DISK_FAULTS: Readonly<Record<DiskFault, string>> = {
   stuck: 'disk is stuck',
 }
 
-/** A member's in-memory disk, as returned by `sim.disk(name)`. Use it to inject disk faults, or to inspect and edit
- *  the snapshot and keyring files. */
+/**
+ * A member's in-memory disk, as returned by `sim.disk(name)`. Use it to inject disk faults, or to inspect and edit
+ * the snapshot and keyring files.
+ */
 export class SimDisk implements Storage {
   readonly #files = new Map<string, Uint8Array>()
   /** The free space, in bytes, while the fault is `full`. */
   roomBytes = 0
   /** How many operations each fault has failed or blocked. */
   readonly effects: Record<DiskFault, number> = { full: 0, 'read-only': 0, sync: 0, stuck: 0 }
-  /** Called with a description when a fault is set or cleared, and when the disk is erased.
-   *  @internal */
+  /**
+   * Called with a description when a fault is set or cleared, and when the disk is erased.
+   * @internal
+   */
   onChange: ((description: string) => void) | undefined
   #fault: DiskFault | undefined
   #waitingOperations: (() => void)[] = []
@@ -74,8 +80,10 @@ export class SimDisk implements Storage {
     this.#files.set(path, copyOf(bytes))
   }
 
-  /** Returns one process's view of the disk. Operations still pending when the process exits never complete.
-   *  @internal */
+  /**
+   * Returns one process's view of the disk. Operations still pending when the process exits never complete.
+   * @internal
+   */
   mount(process: Process): Storage {
     const ifRunning = async <Value>(work: () => Promise<Value>): Promise<Value> => {
       await this.#waitWhileStuck()

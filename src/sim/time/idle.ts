@@ -5,10 +5,12 @@ import { nodeClock } from '../../node/clock.ts'
 const CHECK_EVERY_MS = 50
 const MAX_IDLE_CHECKS = 20
 
-/** Calls `onIdle` once if no task of a simulation has run for about a second of real time. Returns a function that
- *  cancels the call. Counts checks instead of measuring the time, because this process may have been stopped for a
- *  second.
- *  @param steps returns the number of tasks that have run */
+/**
+ * Calls `onIdle` once if no task of a simulation has run for about a second of real time. Returns a function that
+ * cancels the call. Counts checks instead of measuring the time, because this process may have been stopped for a
+ * second.
+ * @param steps returns the number of tasks that have run
+ */
 export function whenIdle(steps: () => number, onIdle: () => void): () => void {
   let lastSteps = steps()
   let idleChecks = 0

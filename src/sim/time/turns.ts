@@ -6,8 +6,10 @@
 // Turns are queued in batches, because one iteration of Node's event loop takes ten times as long as a callback. With
 // Node 20, a single turn takes 0.8 µs, and a turn in a batch 0.06 µs.
 const { setImmediate } = globalThis // kept, because a test runner may replace it by a fake later
-/** Fake timers of Jest, Vitest and Sinon have a property `clock`. A fake `setImmediate` would never call its
- *  callback. */
+/**
+ * Fake timers of Jest, Vitest and Sinon have a property `clock`. A fake `setImmediate` would never call its
+ * callback.
+ */
 const IS_FAKE: boolean = 'clock' in setImmediate
 
 const BATCH_TURNS = 64
@@ -18,6 +20,7 @@ export function takeTurns(turn: () => boolean): Promise<void> {
     const hint = "install fake timers after importing it, or don't fake setImmediate"
     return Promise.reject(new Error(`setImmediate was already faked when rollcall/sim was loaded: ${hint}`))
   }
+
   return new Promise((resolve, reject) => {
     let queued = 0
     let isDone = false
@@ -33,6 +36,7 @@ export function takeTurns(turn: () => boolean): Promise<void> {
       }
       if (!isDone && queued === 0) queue()
     }
+
     const queue = (): void => {
       for (; queued < BATCH_TURNS; queued++) setImmediate(take)
     }

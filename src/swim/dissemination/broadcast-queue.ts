@@ -16,13 +16,17 @@ export type Done = () => void
 export interface BroadcastOptions {
   /** The member that the broadcast is about. If another broadcast about this member is still queued, it is replaced. */
   readonly about?: string
-  /** Called when the broadcast has left the queue: it was transmitted often enough, replaced or dropped. If the
-   *  broadcast that replaces it has no `done`, this function is called when that broadcast leaves the queue. */
+  /**
+   * Called when the broadcast has left the queue: it was transmitted often enough, replaced or dropped. If the
+   * broadcast that replaces it has no `done`, this function is called when that broadcast leaves the queue.
+   */
   readonly done?: Done | undefined
-  /** If true, the broadcast is sent before all broadcasts that are not urgent. Only for messages of this member about
-   *  itself.
-   *  Differs (D-58): in Serf, a member's own leave message has no priority. In a large cluster it may not be sent
-   *  before the process exits. */
+  /**
+   * If true, the broadcast is sent before all broadcasts that are not urgent. Only for messages of this member about
+   * itself.
+   * Differs (D-58): in Serf, a member's own leave message has no priority. In a large cluster it may not be sent
+   * before the process exits.
+   */
   readonly urgent?: boolean
   /** How many transmissions are counted in advance, so that the broadcast is sent less often. Default 0. */
   readonly transmits?: number | undefined
@@ -45,8 +49,10 @@ interface Broadcast extends Rank {
 }
 
 export class BroadcastQueue {
-  /** How many bytes of the next packet this queue can use even if other queues could fill the packet; see
-   *  `takeBroadcasts` in gossip.ts. */
+  /**
+   * How many bytes of the next packet this queue can use even if other queues could fill the packet; see
+   * `takeBroadcasts` in gossip.ts.
+   */
   credit = 0
   /** Maximum number of queued broadcasts. Above this limit, `push` drops the broadcasts that would be sent last. */
   maxEntries: number = MAX_MEMBERS
@@ -80,9 +86,11 @@ export class BroadcastQueue {
     return this.#byMember.has(member)
   }
 
-  /** Queues a broadcast. The caller must not change `bytes` afterwards.
-   *  Differs (D-59): memberlist also queues messages that are too long for a packet. Such a message stays in the queue
-   *  forever. */
+  /**
+   * Queues a broadcast. The caller must not change `bytes` afterwards.
+   * Differs (D-59): memberlist also queues messages that are too long for a packet. Such a message stays in the queue
+   * forever.
+   */
   push(bytes: Uint8Array, { about, done, urgent = false, transmits = 0 }: BroadcastOptions = {}): void {
     assert(bytes.length <= this.#maxBytes, 'a broadcast fits into a packet')
     const replaced = about === undefined ? undefined : this.#byMember.get(about)
@@ -91,6 +99,7 @@ export class BroadcastQueue {
       if (done === undefined) done = replaced.done
       else this.#finish(replaced)
     }
+
     this.#insert({ bytes, about, done, urgent, transmits, length: bytes.length, id: this.#nextId++ })
     while (this.size > this.maxEntries) {
       const last = this.#sorted.at(-1) as Broadcast
@@ -100,13 +109,15 @@ export class BroadcastQueue {
     }
   }
 
-  /** Returns broadcasts that fit into the given space, the newest first, and counts their transmissions.
-   *  Differs (D-103): memberlist returns the longest broadcast first.
-   *  @param budgetBytes the space for all broadcasts together; each takes its length and `PART_OVERHEAD_BYTES`
-   *  @param maxParts maximum number of broadcasts
-   *  @param limit a broadcast leaves the queue after this many transmissions; see `retransmitLimit`
-   *  @param transmissions how many transmissions to count for each broadcast: normally the number of members that
-   *  receive the result */
+  /**
+   * Returns broadcasts that fit into the given space, the newest first, and counts their transmissions.
+   * Differs (D-103): memberlist returns the longest broadcast first.
+   * @param budgetBytes the space for all broadcasts together; each takes its length and `PART_OVERHEAD_BYTES`
+   * @param maxParts maximum number of broadcasts
+   * @param limit a broadcast leaves the queue after this many transmissions; see `retransmitLimit`
+   * @param transmissions how many transmissions to count for each broadcast: normally the number of members that
+   * receive the result
+   */
   draw(budgetBytes: number, maxParts: number, limit: number, transmissions: number): Uint8Array[] {
     const drawn: Broadcast[] = []
     /** Maximum length of the next broadcast. */
@@ -122,6 +133,7 @@ export class BroadcastQueue {
         at++
       }
     }
+
     if (transmissions > 0) {
       for (const broadcast of drawn) {
         this.#remove(broadcast)
@@ -177,10 +189,12 @@ function compare(one: Rank, other: Rank): number {
   )
 }
 
-/** How often a broadcast is transmitted (λ log n in SWIM §4.1, rounded as in memberlist). With fewer than ten members,
- *  there is at least one transmission for each other member.
- *  Differs (D-92): in such a small cluster, memberlist transmits a broadcast less often, and some members miss it.
- *  @param members the size of the member list, with members in every state */
+/**
+ * How often a broadcast is transmitted (λ log n in SWIM §4.1, rounded as in memberlist). With fewer than ten members,
+ * there is at least one transmission for each other member.
+ * Differs (D-92): in such a small cluster, memberlist transmits a broadcast less often, and some members miss it.
+ * @param members the size of the member list, with members in every state
+ */
 export function retransmitLimit(mult: number, members: number): number {
   const limit = mult * Math.ceil(Math.log10(members + 1))
   return members < 10 ? Math.max(limit, members - 1) : limit

@@ -38,13 +38,16 @@ interface DecodedCompound {
   readonly count: number
 }
 
-/** Splits a compound message, which begins with its type byte. Bytes after the last part are ignored.
- *  @throws DecodeError if the list of lengths is cut short */
+/**
+ * Splits a compound message, which begins with its type byte. Bytes after the last part are ignored.
+ * @throws DecodeError if the list of lengths is cut short
+ */
 export function decodeCompound(bytes: Uint8Array): DecodedCompound {
   const count = bytes[1]
   if (count === undefined) throw new DecodeError('compound without a message count')
   let at = COMPOUND_OVERHEAD_BYTES + PART_OVERHEAD_BYTES * count
   if (at > bytes.length) throw new DecodeError(`compound of ${count} messages is truncated after ${bytes.length} bytes`)
+
   const parts: Uint8Array[] = []
   for (let index = 0; index < count; index++) {
     const length = ((bytes[2 + 2 * index] as number) << 8) | (bytes[3 + 2 * index] as number)

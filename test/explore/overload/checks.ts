@@ -54,9 +54,11 @@ export class OverloadChecks {
     this.#plan = plan
   }
 
-  /** Call this before the instance joins.
-   *  @param isHub true if it broadcasts to all members, and all broadcast to it
-   *  @param turnMs 0 unless it will be busy */
+  /**
+   * Call this before the instance joins.
+   * @param isHub true if it broadcasts to all members, and all broadcast to it
+   * @param turnMs 0 unless it will be busy
+   */
   observe(instance: Instance, isHub: boolean, turnMs: number): void {
     const { membership } = instance
     const outdated = this.#views

@@ -55,10 +55,12 @@ export class Cluster {
     }
   }
 
-  /** Waits for a condition. Fails after `withinMs`, or if a member crashes.
-   *  @param what the condition, for the error message
-   *  @param missing returns `undefined` if the condition is true, else a description of what is missing. It is called
-   *    repeatedly, also after it has thrown. */
+  /**
+   * Waits for a condition. Fails after `withinMs`, or if a member crashes.
+   * @param what the condition, for the error message
+   * @param missing returns `undefined` if the condition is true, else a description of what is missing. It is called
+   *   repeatedly, also after it has thrown.
+   */
   async until(
     what: string,
     missing: () => Promise<string | undefined> | string | undefined,
@@ -135,8 +137,10 @@ export interface InteropTestOptions {
   readonly missing?: () => Promise<string | undefined>
 }
 
-/** Defines a test with real processes. If it fails, it runs a second time, because timing on a busy machine can make it
- *  fail. If a tool is missing, the test is skipped, or fails under CI. */
+/**
+ * Defines a test with real processes. If it fails, it runs a second time, because timing on a busy machine can make it
+ * fail. If a tool is missing, the test is skipped, or fails under CI.
+ */
 export function interopTest(
   title: string,
   run: (cluster: Cluster) => Promise<void>,

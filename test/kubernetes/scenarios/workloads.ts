@@ -97,8 +97,10 @@ async function assertNoRestarts(app: App): Promise<void> {
   check(restarted.length === 0, 'containers were restarted', restarted)
 }
 
-/** Returns how long the replacement took to be a ready member. The time starts when a peer sees its predecessor go, or
- *  when the replacement's process starts if that's later. */
+/**
+ * Returns how long the replacement took to be a ready member. The time starts when a peer sees its predecessor go, or
+ * when the replacement's process starts if that's later.
+ */
 async function forceDelete(app: App, pod: string): Promise<number> {
   const { reports } = app
   const deletedAt = Date.now()

@@ -52,9 +52,11 @@ export class App {
     this.load = new Load(`${ip}:${PORT}`)
   }
 
-  /** Deploys the first release, and returns once it's running under load. The first pods wait until DNS lists them.
-   *  Otherwise DNS would cache "no such name", and they'd warn and stay unready for 30 s. The scenario `first-start`
-   *  covers that case. */
+  /**
+   * Deploys the first release, and returns once it's running under load. The first pods wait until DNS lists them.
+   * Otherwise DNS would cache "no such name", and they'd warn and stay unready for 30 s. The scenario `first-start`
+   * covers that case.
+   */
   async start(release?: Release): Promise<void> {
     await this.deploy({ ...release, startAt: Date.now() + DNS_UPDATE_MS })
     await this.rolledOut()

@@ -42,8 +42,10 @@ export async function partitioned<T>(isolated: Pod, others: readonly Pod[], work
   }
 }
 
-/** Runs `work` while no other pod can reach these on the member port, or be reached by them. That's what new pods see
- *  until a network policy has been applied to them. This cluster has no policy controller, so it's done by hand. */
+/**
+ * Runs `work` while no other pod can reach these on the member port, or be reached by them. That's what new pods see
+ * until a network policy has been applied to them. This cluster has no policy controller, so it's done by hand.
+ */
 export async function closedToNewPods<T>(pods: readonly Pod[], work: () => Promise<T>): Promise<T> {
   const addresses = pods.map(({ ip }) => ip).join(',')
   const rules = ['tcp', 'udp'].flatMap((protocol) =>

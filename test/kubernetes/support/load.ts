@@ -33,8 +33,10 @@ export class Load {
     )
   }
 
-  /** Sends 10 plain requests a second, half of them on new connections, and 10 that the pod answers by sending a
-   *  message to the owner of a key. */
+  /**
+   * Sends 10 plain requests a second, half of them on new connections, and 10 that the pod answers by sending a
+   * message to the owner of a key.
+   */
   start(): void {
     const agent = this.#keepAliveAgent()
     let count = 0

@@ -78,8 +78,10 @@ export class Manifests {
     return { ...this.deployment({ spec }), kind: 'StatefulSet' }
   }
 
-  /** Runs the documented one-off task with the service's image and settings. Its pod has no labels, so no Service
-   *  lists it. `slow-task` waits 3 s before it leaves. */
+  /**
+   * Runs the documented one-off task with the service's image and settings. Its pod has no labels, so no Service
+   * lists it. `slow-task` waits 3 s before it leaves.
+   */
   job(name: 'task' | 'slow-task'): Manifest {
     const pod = this.#deployment.spec.template.spec
     const serverOnly = { ports: undefined, lifecycle: undefined }

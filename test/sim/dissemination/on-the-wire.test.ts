@@ -111,8 +111,10 @@ interface Tap {
   handlers: TransportHandlers | undefined
 }
 
-/** Creates two members. `first` runs at 10.0.0.1. `second`, at 10.0.0.2, is not started, and `tap` records its
- *  traffic. */
+/**
+ * Creates two members. `first` runs at 10.0.0.1. `second`, at 10.0.0.2, is not started, and `tap` records its
+ * traffic.
+ */
 async function pair(options: MembershipOptions = {}) {
   const simulation = new Simulation({ seed: 1, transcript: 'off' })
   const hostAt = (number: number): Host => simulation.host(simulation.machine(`host-${number}`, `10.0.0.${number}`))

@@ -8,8 +8,10 @@ import { forEachSeed } from '../support/seeds.ts'
 const PAUSED = 'm-3'
 const PAUSES_MS = [2_000, 5_000, 20_000, 30_000]
 
-/** Returns the suspicions and deaths since `fromMs` as text. Those that other members report about PAUSED are correct,
- *  and left out. */
+/**
+ * Returns the suspicions and deaths since `fromMs` as text. Those that other members report about PAUSED are correct,
+ * and left out.
+ */
 function falseReports(cluster: Cluster, fromMs: number): string[] {
   return cluster.events
     .filter(({ atMs, type, about, observer }) => {
@@ -19,8 +21,10 @@ function falseReports(cluster: Cluster, fromMs: number): string[] {
     .map(({ observer, type, about }) => `${observer}: ${type} ${about}`)
 }
 
-/** Runs until PAUSED has just sent a ping, which is a packet without a received one before it. If it is paused now, the
- *  ack arrives during the pause. */
+/**
+ * Runs until PAUSED has just sent a ping, which is a packet without a received one before it. If it is paused now, the
+ * ack arrives during the pause.
+ */
 async function untilPing(cluster: Cluster): Promise<void> {
   const { traffic } = cluster.host(PAUSED).machine
   let sent = traffic.sent.packets

@@ -7,8 +7,10 @@ import { neverLaterThanMs } from '../support/bounds.ts'
 import { forEachSeed } from '../support/seeds.ts'
 
 const INTERVAL_MS = 30_000
-/** Enough for one push/pull, the broadcasts and refutations that follow in a cluster of six, and a probe of members
- *  that are still suspected. */
+/**
+ * Enough for one push/pull, the broadcasts and refutations that follow in a cluster of six, and a probe of members
+ * that are still suspected.
+ */
 const AGREE_MS = 6_000
 
 const isSplit = (cluster: Cluster, halves: readonly (readonly string[])[]): boolean =>
@@ -21,8 +23,10 @@ const isSplit = (cluster: Cluster, halves: readonly (readonly string[])[]): bool
     ),
   )
 
-/** Partitions the cluster, waits until each half considers the other dead and then for `longerMs`, and heals the
- *  partition. All members must agree again within `withinMs`. */
+/**
+ * Partitions the cluster, waits until each half considers the other dead and then for `longerMs`, and heals the
+ * partition. All members must agree again within `withinMs`.
+ */
 async function partitionAndHeal(
   cluster: Cluster,
   halves: readonly (readonly string[])[],

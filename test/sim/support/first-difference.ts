@@ -1,8 +1,10 @@
 // Compares transcripts, for the tests of determinism.
 
-/** Finds where two transcripts diverge, which helps you track down nondeterminism. Returns the first differing line in
- *  `diff` style, or `undefined` if they're identical.
- *  @param context how many matching lines to show before the difference. Default: 3 */
+/**
+ * Finds where two transcripts diverge, which helps you track down nondeterminism. Returns the first differing line in
+ * `diff` style, or `undefined` if they're identical.
+ * @param context how many matching lines to show before the difference. Default: 3
+ */
 export function firstDifference(one: string, other: string, context = 3): string | undefined {
   if (one === other) return undefined
   const lines = one.split('\n')

@@ -2,8 +2,10 @@
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { allKnowWithinMs } from './bounds.ts'
 
-/** Returns true if all other running members list the member with this state, or do not list it if `state` is
- *  `undefined`. */
+/**
+ * Returns true if all other running members list the member with this state, or do not list it if `state` is
+ * `undefined`.
+ */
 export function everywhere(cluster: Cluster, name: string, state: string | undefined): boolean {
   return cluster.names.every((observer) => observer === name || cluster.member(observer).member(name)?.state === state)
 }

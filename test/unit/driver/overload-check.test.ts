@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { OverloadCheck } from '../../../src/driver/overload-check.ts'
 
-/** Returns the first warning within a minute.
- *  @param pauseMs the length of a pause in each 200 ms
- *  @param used the share of a core that the process uses */
+/**
+ * Returns the first warning within a minute.
+ * @param pauseMs the length of a pause in each 200 ms
+ * @param used the share of a core that the process uses
+ */
 function warningOf(pauseMs: number, used: number): string | undefined {
   const check = new OverloadCheck()
   for (let now = 0; now < 60_000; now += 200) {

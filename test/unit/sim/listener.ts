@@ -25,8 +25,10 @@ export function streamLog(simulation: Simulation, log: string[], name: string): 
   }
 }
 
-/** Creates a host at `ip` that has bound port 7946.
- *  @param refuses if true, it rejects all streams */
+/**
+ * Creates a host at `ip` that has bound port 7946.
+ * @param refuses if true, it rejects all streams
+ */
 export async function listen(simulation: Simulation, name: string, ip: string, refuses = false): Promise<Listener> {
   const host = simulation.host(simulation.machine(name, ip))
   const log: string[] = []

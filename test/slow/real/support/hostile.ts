@@ -24,8 +24,10 @@ const GOSSIP_INTERVAL_MS = 50
 export const STREAM_TIMEOUT_MS = 1000
 /** Allowed growth of memory during an attack, for compiled code and reused buffers. */
 const MAX_GROWTH_BYTES = 8 * 2 ** 20
-/** Allowed growth of resident memory, which is released late: about twice the size of the largest decompressed
- *  stream. */
+/**
+ * Allowed growth of resident memory, which is released late: about twice the size of the largest decompressed
+ * stream.
+ */
 const MAX_RESIDENT_GROWTH_BYTES = 200 * 2 ** 20
 /** Bytes of datagrams that are sent without a pause. They fit into a socket buffer. */
 const BURST_BYTES = 20_000
@@ -81,8 +83,10 @@ export class AttackedMember {
     for (const live of [...this.#peers, this.#live]) assert.equal(await live.stop(), 0, 'the process ended normally')
   }
 
-  /** Runs an attack, and checks everything that must hold after any attack. A busy machine can make the member late, so
-   *  an attack is repeated if it was. If the attack itself is the reason, each attempt fails. */
+  /**
+   * Runs an attack, and checks everything that must hold after any attack. A busy machine can make the member late, so
+   * an attack is repeated if it was. If the attack itself is the reason, each attempt fails.
+   */
   async during(attack: () => Promise<void>): Promise<Outcome> {
     for (let left = MAX_ATTEMPTS - 1; ; left--) {
       const { late, ...outcome } = await this.#attack(attack)
@@ -160,8 +164,10 @@ export class AttackedMember {
     return this.#live.turns(TURNS_TO_READ)
   }
 
-  /** Opens a stream, calls `use` with it, and waits until the member has closed it. Returns the bytes that the member
-   *  sent. */
+  /**
+   * Opens a stream, calls `use` with it, and waits until the member has closed it. Returns the bytes that the member
+   * sent.
+   */
   async stream(use: (socket: Socket) => Promise<void> | void): Promise<Uint8Array> {
     const socket = connect({ port: this.port, host: this.host, localAddress: OUTSIDER, allowHalfOpen: true })
     socket.on('error', () => {})
@@ -181,8 +187,10 @@ export class AttackedMember {
     return new Uint8Array(Buffer.concat(received))
   }
 
-  /** Returns what the three members have reported about each other since they started: suspicions, deaths and
-   *  conflicts. */
+  /**
+   * Returns what the three members have reported about each other since they started: suspicions, deaths and
+   * conflicts.
+   */
   async #suspicions(): Promise<readonly (readonly string[])[]> {
     const reports = await Promise.all([this.#live, ...this.#peers].map((one) => one.report()))
     return reports.map(({ failureEvents }) => failureEvents)

@@ -8,8 +8,10 @@ import { forEachSeed } from '../../../sim/support/seeds.ts'
 /** One packet can contain this many alive messages. */
 const PER_PACKET = 22
 
-/** Sends invented members every five seconds, in one packet to one member.
- *  @param isApart in a packet each to all members */
+/**
+ * Sends invented members every five seconds, in one packet to one member.
+ * @param isApart in a packet each to all members
+ */
 function invent(cluster: Cluster, attacker: Attacker, isApart: boolean, first = 0): void {
   const invented = Array.from({ length: PER_PACKET }, (_, at) => attacker.alive(`invented-${first + at}`))
   if (isApart) {

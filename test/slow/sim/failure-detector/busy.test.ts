@@ -74,10 +74,12 @@ for (const turnMs of [60, 300, 700]) {
 }
 
 describe('the warning about a process with turns that are too short for a warning each', () => {
-  /** Returns the texts of the warnings of m-1 within a minute.
-   *  @param turnMs the length of each turn
-   *  @param idleMs the pause after each turn
-   *  @param host replaces methods of its host */
+  /**
+   * Returns the texts of the warnings of m-1 within a minute.
+   * @param turnMs the length of each turn
+   * @param idleMs the pause after each turn
+   * @param host replaces methods of its host
+   */
   async function warningsOf(turnMs: number, idleMs: number, host: Partial<Host> = {}): Promise<string[]> {
     const cluster = new Cluster({ seed: 1 })
     await cluster.start(3)

@@ -21,8 +21,10 @@ function unexpectedEvents(cluster: Cluster, sinceMs: number): string[] {
     .map(({ observer, type, about }) => `${observer} ${type} ${about}`)
 }
 
-/** Changes tags and sends events until `stop()`, which returns the number of sent events, and of emitted events by
- *  member. */
+/**
+ * Changes tags and sends events until `stop()`, which returns the number of sent events, and of emitted events by
+ * member.
+ */
 function traffic(cluster: Cluster): { stop(): Promise<Readonly<Record<string, number>> & { sent: number }> } {
   const emitted: Record<string, number> = {}
   let sent = 0

@@ -99,8 +99,10 @@ test(busy, async (t) => {
   assert.ok(share(delaysMs, 3_000) >= 0.99, `${share(delaysMs, 3_000)} within 3 s`)
 })
 
-/** Sends one event after the other, from the senders in turn. Returns the names of the events in order.
- *  @param meanwhile work that runs at the same time */
+/**
+ * Sends one event after the other, from the senders in turn. Returns the names of the events in order.
+ * @param meanwhile work that runs at the same time
+ */
 async function send(
   cluster: Cluster,
   senders: readonly string[],

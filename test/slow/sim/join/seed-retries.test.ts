@@ -7,19 +7,25 @@ import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { forEachSeed } from '../../../sim/support/seeds.ts'
 
 const WITHOUT_RECONNECT = { internal: { reconnectIntervalMs: 0 } }
-/** Without push/pulls, each dialled stream is a join. Broadcasts are retransmitted twice as often, because no push/pull
- *  makes up for a missed one. Otherwise a member would not know all others at the end in a quarter of these
- *  clusters. */
+/**
+ * Without push/pulls, each dialled stream is a join. Broadcasts are retransmitted twice as often, because no push/pull
+ * makes up for a missed one. Otherwise a member would not know all others at the end in a quarter of these
+ * clusters.
+ */
 const ONLY_JOINS = { internal: { reconnectIntervalMs: 0, pushPullIntervalMs: 0, retransmitMult: 8 } }
 const LEFT = ['m-1', 'm-2', 'm-3']
 const RIGHT = ['m-4', 'm-5', 'm-6']
 
-/** Longer than the longest suspicion in a cluster of six (24 s) and the time in which dead members still receive gossip
- *  (30 s). */
+/**
+ * Longer than the longest suspicion in a cluster of six (24 s) and the time in which dead members still receive gossip
+ * (30 s).
+ */
 const PARTITION_MS = 120_000
 
-/** The longest pause between two rounds of three members (9 s), the timeout of a push/pull that began during the
- *  partition (10 s), and a second for gossip. */
+/**
+ * The longest pause between two rounds of three members (9 s), the timeout of a push/pull that began during the
+ * partition (10 s), and a second for gossip.
+ */
 const HEALED_WITHIN_MS = 9000 + 10_000 + 1000
 
 const states = (cluster: Cluster, observer: string, names: readonly string[]): string =>

@@ -122,8 +122,10 @@ function pointAt(at: number): [number, number] {
 const random = new Random(1)
 
 describe('simulations (serf coordinate/performance_test.go)', () => {
-  /** `go.median` is the median of the average errors of Go with the seeds 1 to 40. `go.within` is the number of these
-   *  40 runs that are within both bounds. */
+  /**
+   * `go.median` is the median of the average errors of Go with the seeds 1 to 40. `go.within` is the number of these
+   * 40 runs that are within both bounds.
+   */
   const cases: {
     title: string
     rtts: RttMatrix
