@@ -1,4 +1,5 @@
-// `MembershipError`: a class for `instanceof`, and a union for the compiler, so that comparing `code` narrows the type.
+// `MembershipError` is two things with one name. As a value, it's the base class of our errors, for `instanceof`. As a
+// type, it's the union of all error classes, so that comparing `code` narrows an error to its class.
 import type * as errors from '../base/errors.ts'
 import { BaseError } from '../base/errors.ts'
 import type { KeyringError } from './gossip/keyring.ts'
