@@ -1,0 +1,60 @@
+// Warnings about the keyring file and the snapshot that a member finds when it starts. `startMember` only collects
+// these warnings, and lifecycle.ts emits them after the start.
+import type { WarningCode } from '../../base/errors.ts'
+import type { OpenedSnapshot } from '../../driver/snapshot-file.ts'
+import type { Keyring } from '../../wire/layers/keyring.ts'
+import type { ResolvedOptions } from '../options.ts'
+
+export interface StartWarning {
+  readonly code: WarningCode
+  readonly message: string
+}
+
+/** Returns a warning if the keyring in use, which may come from the keyring file, differs from `secretKey`. */
+export function keyringWarnings(options: ResolvedOptions, inUse: Keyring | undefined): StartWarning[] {
+  const { keyring: fromSecretKey, keyringPath } = options
+  if (fromSecretKey === undefined || inUse === undefined) return []
+  if (comparableText(fromSecretKey) === comparableText(inUse)) return []
+
+  const problem = `secretKey is ignored, because the keyring file ${keyringPath} exists and its keys differ`
+  const advice = 'After a rotation with keyring, update secretKey. To use secretKey instead, delete the file'
+  return [{ code: 'keyring-differs', message: `${problem}. ${advice}` }]
+}
+
+/** Two keyrings give the same string if they have the same primary key, and the same keys in any order. */
+function comparableText({ primary, keys }: Keyring): string {
+  return `${primary} ${keys.map(String).sort().join(' ')}`
+}
+
+/**
+ * Returns a warning for each problem with the snapshot: it belongs to another member, it has invalid lines, or the
+ * previous process exited without calling `leave()`.
+ */
+export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnapshot | undefined): StartWarning[] {
+  if (snapshot === undefined) return []
+  const { name, snapshotPath } = options
+  const { file, skipped } = snapshot
+
+  const belongsToOtherMember = file === undefined
+  if (belongsToOtherMember) {
+    const problem = `the snapshot ${snapshotPath} belongs to "${snapshot.name}", but this member is "${name}"`
+    const result = "The file is ignored, so this member won't rejoin automatically"
+    const advice = "If it's a copy, delete it. Otherwise, fix snapshotPath or name"
+    return [{ code: 'storage-failed', message: `${problem}. ${result}. ${advice}` }]
+  }
+
+  const warnings: StartWarning[] = []
+  if (skipped.length > 0) {
+    const message = `skipped ${skipped.length} invalid line(s) in the snapshot, starting at line ${skipped[0]}`
+    warnings.push({ code: 'message-invalid', message })
+  }
+
+  // rollcall writes the member's name into its snapshots. A new snapshot has no name, and neither has one from Serf.
+  const isFromPreviousProcess = snapshot.name !== ''
+  if (isFromPreviousProcess && !snapshot.hasLeft) {
+    const problem = "the previous process with this snapshot didn't call leave(). It may have crashed"
+    const causes = 'still be running, or have missed SIGTERM because it was started by a shell or npm'
+    warnings.push({ code: 'no-leave', message: `${problem}, ${causes}` })
+  }
+  return warnings
+}
