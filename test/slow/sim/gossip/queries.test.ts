@@ -1,7 +1,8 @@
 // Queries in whole clusters: responses, acks, filters, timeouts, and relays on lossy links.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Query, QueryOptions } from '../../../../src/membership/gossip/queries.ts'
+import type { QueryOptions } from '../../../../src/membership/gossip/queries.ts'
+import type { Query } from '../../../../src/membership/gossip/query.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { forEachSeed } from '../../../sim/support/seeds.ts'
 

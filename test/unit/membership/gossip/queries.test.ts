@@ -3,13 +3,8 @@ import { getEventListeners } from 'node:events'
 import { describe, it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'
 import { ClosedError, OptionsError, SizeError, TimeoutError, TransportError } from '../../../../src/base/errors.ts'
-import {
-  type IncomingQuery,
-  Queries,
-  Query,
-  type QueryOptions,
-  Responses,
-} from '../../../../src/membership/gossip/queries.ts'
+import { type IncomingQuery, Queries, type QueryOptions } from '../../../../src/membership/gossip/queries.ts'
+import { Query, Responses } from '../../../../src/membership/gossip/query.ts'
 import { encodePayload } from '../../../../src/membership/payloads.ts'
 import type { ReceivedQuery } from '../../../../src/serf/notices.ts'
 import type { QueryRequest } from '../../../../src/serf/query/send.ts'
