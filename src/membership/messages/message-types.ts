@@ -1,4 +1,8 @@
-// The types of `new Membership<Messages>()`. Without a type argument, `Messages` is `any`, and nothing is checked.
+// The types that check message names, payloads and responses against the type argument of `new Membership<Messages>()`.
+//
+// Without a type argument, `Messages` is `any`, and nothing is checked. The types below detect that case with
+// `0 extends 1 & Type`, which is true only if `Type` is `any`. `[] extends Parameters<Type>` is true if the function
+// `Type` can be called without an argument.
 import type { Payload } from '../payloads.ts'
 
 /**
