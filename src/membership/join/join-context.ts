@@ -1,0 +1,17 @@
+// The one object that the parts of this folder share. joining.ts creates it when this member starts.
+import type { Context } from '../context.ts'
+import type { StartedMember } from '../start/start.ts'
+
+/**
+ * What joining needs from the `Membership`, together with what's known only after the start: the protocol (`serf`),
+ * the address that this member listens on (`bound`), the ports of a seed that names none (`defaultPorts`), and the
+ * names of the members in the snapshot, by address (`knownPeers`).
+ */
+export type JoinContext = Pick<Context, 'options' | 'host' | 'driver' | 'random' | 'log' | 'isRunning'> & StartedMember
+
+/** Copies only what never changes. `isRunning` is a function, so it reads the current status on each call. */
+export function createJoinContext(context: Context, member: StartedMember): JoinContext {
+  const { options, host, driver, random, log, isRunning } = context
+  const { serf, bound, defaultPorts, knownPeers } = member
+  return { options, host, driver, random, log, isRunning, serf, bound, defaultPorts, knownPeers }
+}
