@@ -8,10 +8,10 @@
 //
 //   what                        of               limit                     beyond the limit
 //   connections                 all senders      MAX_CONNECTIONS           an old connection is closed
-//   messages waiting for a turn one connection   none may wait             we stop reading the connection
+//   messages waiting for a turn one connection   0                         we stop reading until all had their turn
 //   held bytes                  one connection   MAX_HELD_BYTES            we stop reading the connection
 //   held bytes                  all connections  MAX_TOTAL_HELD_BYTES      new messages get an error response
-//   unsent bytes                one connection   its share of              further responses are delayed, so their
+//   unsent bytes                one connection   its share of              handlers' results are delayed, so their
 //                                                MAX_TOTAL_UNSENT_BYTES    messages stay held
 //   buffered bytes (any time)   all connections  MAX_TOTAL_BUFFERED_BYTES  the connection with the most is closed
 //
@@ -19,19 +19,17 @@
 // unsent ones, plus an incomplete incoming frame, plus an estimate for the delayed responses.
 //
 // While we don't read a connection, TCP makes the sender wait. Its `send` rejects once too many of its messages have no
-// response (`MAX_SENT_BYTES` in outgoing-messages.ts). That's also the only limit that counts the messages which a
-// member sends to itself.
+// response (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward that limit, but
+// they too get an error response while other members' messages exceed `MAX_TOTAL_HELD_BYTES`.
 
 const MIB = 1_048_576
 
-/** How many connections from other members can be open at a time. */
+// The limits of the table above.
 export const MAX_CONNECTIONS = 512
-
-/** We don't read a connection while its messages that have no response yet take this much memory. */
 export const MAX_HELD_BYTES: number = 2 * MIB
-
-/** While the unanswered messages of all connections take more memory than this, new ones get an error response. */
 export const MAX_TOTAL_HELD_BYTES: number = 64 * MIB
+export const MAX_TOTAL_UNSENT_BYTES: number = 16 * MIB
+export const MAX_TOTAL_BUFFERED_BYTES: number = 64 * MIB
 
 /** Added to the size of each message, because the call of its handler takes memory too. */
 export const CALL_BYTES = 2048
@@ -39,17 +37,8 @@ export const CALL_BYTES = 2048
 /** Added to the size of a message for each value in it, because a value takes more memory once it's unpacked. */
 export const VALUE_BYTES = 64
 
-/**
- * The limit for responses that are written but haven't left this process yet. Each connection gets an equal share, and
- * while it exceeds that share, its further responses are delayed.
- */
-export const MAX_TOTAL_UNSENT_BYTES: number = 16 * MIB
-
 /** How often a delayed response checks whether its connection has room for it. */
 export const UNSENT_CHECK_MS = 50
 
 /** The estimated size of a delayed response. Its real size is unknown, because it isn't packed until it's written. */
 export const DELAYED_RESPONSE_BYTES = 8192
-
-/** If all connections together buffer more than this, the one that buffers the most is closed. */
-export const MAX_TOTAL_BUFFERED_BYTES: number = 64 * MIB
