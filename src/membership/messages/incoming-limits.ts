@@ -1,6 +1,6 @@
 // The limits on what other members can make this one keep in memory, and the backpressure that enforces them.
 //
-// A message is *held* from when it's decoded until its response is written. Held bytes are an estimate of what that
+// A message is *held* from when it's decoded until its response is queued. Held bytes are an estimate of what that
 // costs: the size of the message, plus `CALL_BYTES`, plus `VALUE_BYTES` for each value in it. A broadcast whose handler
 // outlasts the timeout gets "still running" as its response, and a `send` gets an error, so neither is held after that.
 //
@@ -8,15 +8,19 @@
 //
 //   what                        of               limit                     beyond the limit
 //   connections                 all senders      MAX_CONNECTIONS           an old connection is closed
-//   messages waiting for a turn one connection   0                         we stop reading until all had their turn
+//   messages waiting for a turn one connection   what one read delivers    we stop reading until all had their turn
 //   held bytes                  one connection   MAX_HELD_BYTES            we stop reading the connection
 //   held bytes                  all connections  MAX_TOTAL_HELD_BYTES      new messages get an error response
 //   unsent bytes                one connection   its share of              handlers' results are delayed, so their
 //                                                MAX_TOTAL_UNSENT_BYTES    messages stay held
 //   buffered bytes (any time)   all connections  MAX_TOTAL_BUFFERED_BYTES  the connection with the most is closed
 //
-// *Unsent* bytes are responses that we've written, but that haven't left this process yet. *Buffered* bytes are the
+// *Unsent* bytes are responses that we've queued, but that haven't left this process yet. *Buffered* bytes are the
 // unsent ones, plus an incomplete incoming frame, plus an estimate for the delayed responses.
+//
+// Nothing watches these numbers. Code that changes a connection's held bytes or waiting messages must call
+// `pauseOrResumeReading` (`hold` and `release` do), and code that reads from it, or queues or delays a response, must
+// call `limitBuffers`.
 //
 // While we don't read a connection, TCP makes the sender wait. Its `send` rejects once too many of its messages have no
 // response (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward that limit, but
