@@ -1,0 +1,63 @@
+// Chooses the target of each probe. The paper's rule is round-robin (SWIM §4.3): go through the member list, and
+// shuffle it after each pass, which we call a round. We add probes out of turn, because in a large cluster, a member's
+// turn can be minutes away.
+
+import { isPresent, type MemberRecord } from '../members/member.ts'
+import { pingSuspect } from '../ping.ts'
+import { isRecentlyLost, nextSeqNo } from '../state.ts'
+import type { DetectorState } from './state.ts'
+
+/**
+ * Moves on to the next alive or suspect peer in the round, and returns that peer. On the way, pings a recently lost
+ * member (see `isRecentlyLost`), and between two rounds, reaps dead and left members.
+ */
+export function advanceRound(state: DetectorState): MemberRecord | undefined {
+  let firstLost: MemberRecord | undefined
+  const target = state.members.nextInRound(
+    (member) => {
+      if (isRecentlyLost(state, member)) firstLost ??= member
+      return member !== state.self && isPresent(member)
+    },
+    (member) => releaseIfExpired(state, member),
+  )
+
+  // The first lost member that the round has skipped gets a ping, but we don't wait for an ack. That way, the cluster
+  // as a whole pings each lost member about once in two probe intervals.
+  if (firstLost !== undefined) pingSuspect(state, firstLost, nextSeqNo(state))
+
+  return target
+}
+
+/**
+ * Lets go of a peer that has been dead or left for longer than `gossipToTheDeadMs`. Returns true for such a peer, so
+ * that the member list reaps it.
+ */
+function releaseIfExpired({ self, options, sync, now }: DetectorState, member: MemberRecord): boolean {
+  if (member === self || isPresent(member)) return false
+  if (now - member.changedAt <= options.gossipToTheDeadMs) return false
+
+  sync.tcpOnly.delete(member)
+  return true
+}
+
+/**
+ * Picks a member to probe out of turn, or returns `undefined` to go on with the round. Call this once for each probe,
+ * because it alternates between this member's successor and an overdue suspect.
+ */
+export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefined {
+  const { members, options, self, now } = state
+  if (!options.targetedProbes) return undefined
+
+  // With random targets alone, one failure in a hundred goes unnoticed for more than four probe intervals. So every
+  // other probe goes to our successor on a ring of all members, and each member is normally probed every two intervals.
+  // Differs (D-105).
+  state.isSuccessorDue = !state.isSuccessorDue
+  if (state.isSuccessorDue) return members.successorOf(self)
+
+  // A suspect is overdue if it's still unconfirmed after the shortest suspicion timeout. Either we've missed its
+  // refutation, and the probe fetches that, or the probe fails and confirms the suspicion.
+  // Differs (D-21): memberlist waits for the suspect's turn, which can take minutes in a large cluster.
+  if (members.suspectCount === 0) return undefined
+  const isOverdue = ({ suspicion }: MemberRecord) => suspicion !== undefined && suspicion.ageMs(now) > suspicion.minMs
+  return members.sample(1, isOverdue)[0]
+}
