@@ -1,29 +1,28 @@
-// The broadcast queue (SWIM §4.1). These rules decide which broadcast is sent first. Rules 2 and 3 are those of
-// queue.go in memberlist.
-// 1. Urgent broadcasts are sent before all others.
-// 2. Broadcasts that were transmitted less often are sent first.
-// 3. Longer broadcasts are sent first, if they still fit into the packet. Of broadcasts with the same length, the
-//    newest is sent first.
-// Within a packet, the newest broadcast comes first. Receivers handle the Serf messages of a packet from the last to
-// the first, so they handle the oldest one first.
+// The broadcast queue, which is the paper's buffer of recent membership updates (SWIM §4.1). Each broadcast is
+// transmitted about λ log n times (`retransmitLimit`), and then leaves the queue. If not all broadcasts fit into a
+// packet, these rules decide which go first:
+// 1. Urgent broadcasts. This rule is ours; see `BroadcastOptions.urgent`.
+// 2. Those that were transmitted less often. This is the paper's rule.
+// 3. Longer ones, if they still fit, and among equally long ones the newest. This rule is from memberlist's queue.go.
+//
+// The queue is an array that stays sorted by these rules. It's on the hot path, because most packets draw from it.
 import { assert } from '../../base/assert.ts'
 import { PART_OVERHEAD_BYTES } from '../../wire/layers/compound.ts'
 import { MAX_MEMBERS } from '../members/member.ts'
 
-/** Called when a broadcast has left its queue, but only after the current message, command or timer was handled. */
+/** Called when a broadcast has left its queue, once the current message, command or timer has been handled. */
 export type Done = () => void
 
 export interface BroadcastOptions {
-  /** The member that the broadcast is about. If another broadcast about this member is still queued, it is replaced. */
+  /** The member that the broadcast is about. The new broadcast replaces a queued one about the same member. */
   readonly about?: string
   /**
-   * Called when the broadcast has left the queue: it was transmitted often enough, replaced or dropped. If the
-   * broadcast that replaces it has no `done`, this function is called when that broadcast leaves the queue.
+   * Called when the broadcast has left the queue, because it was transmitted often enough, replaced or dropped. But a
+   * replacement that has no `done` of its own inherits this one, so the call waits for the replacement.
    */
   readonly done?: Done | undefined
   /**
-   * If true, the broadcast is sent before all broadcasts that are not urgent. Only for messages of this member about
-   * itself.
+   * If true, the broadcast goes before all that aren't urgent. Use this only for this member's messages about itself.
    * Differs (D-58): in Serf, a member's own leave message has no priority. In a large cluster it may not be sent
    * before the process exits.
    */
@@ -32,7 +31,7 @@ export interface BroadcastOptions {
   readonly transmits?: number | undefined
 }
 
-/** The properties that decide the position in the queue. */
+/** The properties that decide a broadcast's position in the queue; see `compare`. */
 interface Rank {
   readonly urgent: boolean
   readonly transmits: number
@@ -50,8 +49,8 @@ interface Broadcast extends Rank {
 
 export class BroadcastQueue {
   /**
-   * How many bytes of the next packet this queue can use even if other queues could fill the packet; see
-   * `takeBroadcasts` in gossip.ts.
+   * How many bytes of packet space this queue has saved up, to use even if other queues could fill the packet.
+   * `takeBroadcasts` in gossip.ts keeps this account.
    */
   credit = 0
   /** Maximum number of queued broadcasts. Above this limit, `push` drops the broadcasts that would be sent last. */
@@ -63,6 +62,7 @@ export class BroadcastQueue {
   /** The queued broadcasts, in the order in which they are sent. */
   readonly #sorted: Broadcast[] = []
   readonly #byMember = new Map<string, Broadcast>()
+  /** The `done` callbacks that are due, until `takeFinished` collects them. */
   readonly #finished: Done[] = []
   readonly #maxBytes: number
   #nextId = 0
@@ -76,7 +76,7 @@ export class BroadcastQueue {
     return this.#sorted.length
   }
 
-  /** The length of the first broadcast. 0 if the queue is empty. */
+  /** The length of the broadcast that's next in line, or 0 if the queue is empty. */
   get nextBytes(): number {
     return this.#sorted[0]?.length ?? 0
   }
@@ -93,6 +93,7 @@ export class BroadcastQueue {
    */
   push(bytes: Uint8Array, { about, done, urgent = false, transmits = 0 }: BroadcastOptions = {}): void {
     assert(bytes.length <= this.#maxBytes, 'a broadcast fits into a packet')
+
     const replaced = about === undefined ? undefined : this.#byMember.get(about)
     if (replaced !== undefined) {
       this.#remove(replaced)
@@ -101,6 +102,7 @@ export class BroadcastQueue {
     }
 
     this.#insert({ bytes, about, done, urgent, transmits, length: bytes.length, id: this.#nextId++ })
+
     while (this.size > this.maxEntries) {
       const last = this.#sorted.at(-1) as Broadcast
       this.#remove(last)
@@ -110,7 +112,8 @@ export class BroadcastQueue {
   }
 
   /**
-   * Returns broadcasts that fit into the given space, the newest first, and counts their transmissions.
+   * Returns the next broadcasts that fit into the given space, and counts their transmissions. The newest comes first,
+   * because receivers handle the Serf messages of a packet backwards, and should start with the oldest.
    * Differs (D-103): memberlist returns the longest broadcast first.
    * @param budgetBytes the space for all broadcasts together; each takes its length and `PART_OVERHEAD_BYTES`
    * @param maxParts maximum number of broadcasts
@@ -120,32 +123,34 @@ export class BroadcastQueue {
    */
   draw(budgetBytes: number, maxParts: number, limit: number, transmissions: number): Uint8Array[] {
     const drawn: Broadcast[] = []
-    /** Maximum length of the next broadcast. */
-    let free = budgetBytes - PART_OVERHEAD_BYTES
+    let maxLength = budgetBytes - PART_OVERHEAD_BYTES
     for (let at = 0; at < this.size && drawn.length < maxParts; ) {
       const next = this.#sorted[at] as Broadcast
-      if (next.length > free) {
-        // Skip all broadcasts that are too long and were transmitted as often as this one.
-        at = this.#positionOf({ ...next, length: free, id: Number.POSITIVE_INFINITY })
+      if (next.length > maxLength) {
+        // Broadcasts with the same urgency and transmit count are sorted from long to short. So instead of stepping
+        // over each one that's too long, we jump to where the newest possible broadcast that just fits would be.
+        at = this.#positionOf({ ...next, length: maxLength, id: Number.POSITIVE_INFINITY })
       } else {
         drawn.push(next)
-        free -= next.length + PART_OVERHEAD_BYTES
+        maxLength -= next.length + PART_OVERHEAD_BYTES
         at++
       }
     }
 
     if (transmissions > 0) {
       for (const broadcast of drawn) {
+        // `transmits` is part of the sort order, so the broadcast has to be out of the array while it changes.
         this.#remove(broadcast)
         broadcast.transmits += transmissions
         if (broadcast.transmits < limit) this.#insert(broadcast)
         else this.#finish(broadcast)
       }
     }
+
     return drawn.sort((one, other) => other.id - one.id).map(({ bytes }) => bytes)
   }
 
-  /** Returns the functions `done` of the broadcasts that have left the queue since the last call, in order. */
+  /** Takes the `done` callbacks of the broadcasts that have left the queue since the last call, in that order. */
   takeFinished(): readonly Done[] {
     return this.#finished.splice(0)
   }
@@ -166,7 +171,7 @@ export class BroadcastQueue {
     if (done !== undefined) this.#finished.push(done)
   }
 
-  /** Returns the index in `#sorted` for a broadcast with this rank. */
+  /** Returns the index in `#sorted` at which a broadcast with this rank is, or would be inserted. */
   #positionOf(rank: Rank): number {
     let low = 0
     let high = this.size
@@ -179,7 +184,7 @@ export class BroadcastQueue {
   }
 }
 
-/** Returns a negative number if `one` is sent before `other`. */
+/** Returns a negative number if `one` is sent before `other`. Each `||` moves on to the next rule after a tie. */
 function compare(one: Rank, other: Rank): number {
   return (
     Number(other.urgent) - Number(one.urgent) ||
@@ -190,8 +195,8 @@ function compare(one: Rank, other: Rank): number {
 }
 
 /**
- * How often a broadcast is transmitted (λ log n in SWIM §4.1, rounded as in memberlist). With fewer than ten members,
- * there is at least one transmission for each other member.
+ * Returns how often a broadcast is transmitted: λ log n (SWIM §4.1), with `mult` as λ, and rounded as in memberlist.
+ * With fewer than ten members, there's at least one transmission for each peer.
  * Differs (D-92): in such a small cluster, memberlist transmits a broadcast less often, and some members miss it.
  * @param members the size of the member list, with members in every state
  */
