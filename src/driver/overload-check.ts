@@ -1,50 +1,74 @@
-// Warns if this process is often too busy to handle messages in time, or gets too little CPU, for example because its
-// container may use only 5 % of a core. Pauses longer than `BUSY_MS` cause a warning each (swim/swim.ts).
+// Warns about frequent short local pauses. They mean that this process is too busy to handle messages in time, or gets
+// too little CPU, for example because its container may use only 5 % of a core. Pauses longer than `BUSY_MS` don't
+// count here, because each of them causes a warning of its own (swim/swim.ts).
 import { BUSY_MS } from '../swim/swim.ts'
 
+/** Short pauses are added up over a period of at least this length. The first one after that ends the period. */
 const PERIOD_MS = 20_000
+
 /**
- * The share of a period that short pauses must take for a warning. With the `lan` profile, this happens if each turn
- * of the event loop takes 100 ms or longer. The shares are small, because only the part of a pause after a due timer
- * is measured.
+ * If short pauses take this share of a period, we warn about a blocked event loop. With the `lan` profile, that happens
+ * if each turn of the event loop takes 100 ms or longer. The share is small, because only the part of a pause after a
+ * due timer is measured.
  */
 const BUSY_SHARE = 0.15
-/** The same threshold for when the pauses exceed the process's CPU time, which means its own work isn't the cause. */
+
+/**
+ * If short pauses take more than this share of a period, and also more than the CPU time that the process used, its own
+ * work isn't the cause. We then warn about CPU throttling or synchronous I/O.
+ */
 const WAITING_SHARE = 0.04
 
+interface Period {
+  readonly startedAt: number
+  /** The CPU time that the process had used when the period started. */
+  readonly cpuMsAtStart: number
+  totalPauseMs: number
+  longestPauseMs: number
+}
+
 export class OverloadCheck {
-  /** The values at the beginning of the period. */
-  #start = { at: Number.NEGATIVE_INFINITY, cpuMs: 0 }
-  #totalMs = 0
-  #longestMs = 0
+  /** The initial period is infinitely long, so the first short pause ends it without a warning. */
+  #period: Period = { startedAt: Number.NEGATIVE_INFINITY, cpuMsAtStart: 0, totalPauseMs: 0, longestPauseMs: 0 }
 
   /**
-   * Counts a local pause. Returns a warning message if there were many short pauses in the last period.
-   * @param cpuMs the CPU time that this process has used since its start. Default: a whole core
+   * Counts a local pause. If it ends a period that had many short pauses, returns the text of a warning.
+   * @param cpuMs the CPU time that this process has used since its start. The default assumes that it uses a whole core
    */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {
     if (lengthMs > BUSY_MS) return undefined
-    const [totalMs, longestMs] = [this.#totalMs, this.#longestMs]
-    const periodMs = now - this.#start.at
+
+    const period = this.#period
+    const periodMs = now - period.startedAt
     if (periodMs < PERIOD_MS) {
-      this.#totalMs += lengthMs
-      this.#longestMs = Math.max(longestMs, lengthMs)
+      period.totalPauseMs += lengthMs
+      period.longestPauseMs = Math.max(period.longestPauseMs, lengthMs)
       return undefined
     }
 
-    const usedMs = cpuMs - this.#start.cpuMs
-    this.#start = { at: now, cpuMs }
-    this.#totalMs = 0
-    this.#longestMs = 0
-    const period = `${Math.round(periodMs / 1000)} s`
-    if (totalMs > Math.max(usedMs, WAITING_SHARE * periodMs)) {
-      const used = `${Math.round((100 * usedMs) / periodMs)}% of a core`
-      const problem = `this process stalled repeatedly in the last ${period}, but used only ${used}`
-      return `${problem}. Check for CPU throttling (a low CPU limit) or synchronous I/O`
-    }
+    this.#period = { startedAt: now, cpuMsAtStart: cpuMs, totalPauseMs: 0, longestPauseMs: 0 }
 
-    if (totalMs < BUSY_SHARE * periodMs) return undefined
-    const problem = `the event loop was blocked repeatedly over the last ${period}, for up to ${Math.round(longestMs)} ms at a time`
-    return `${problem}. Look for CPU-heavy synchronous code`
+    const usedCpuMs = cpuMs - period.cpuMsAtStart
+    const wasWaiting = period.totalPauseMs > Math.max(usedCpuMs, WAITING_SHARE * periodMs)
+    if (wasWaiting) return stalledWarning(periodMs, usedCpuMs)
+    if (period.totalPauseMs < BUSY_SHARE * periodMs) return undefined
+    return blockedWarning(periodMs, period.longestPauseMs)
   }
+}
+
+function stalledWarning(periodMs: number, usedCpuMs: number): string {
+  const seconds = Math.round(periodMs / 1000)
+  const percent = Math.round((100 * usedCpuMs) / periodMs)
+  return (
+    `this process stalled repeatedly in the last ${seconds} s, but used only ${percent}% of a core. ` +
+    'Check for CPU throttling (a low CPU limit) or synchronous I/O'
+  )
+}
+
+function blockedWarning(periodMs: number, longestPauseMs: number): string {
+  const seconds = Math.round(periodMs / 1000)
+  return (
+    `the event loop was blocked repeatedly over the last ${seconds} s, ` +
+    `for up to ${Math.round(longestPauseMs)} ms at a time. Look for CPU-heavy synchronous code`
+  )
 }
