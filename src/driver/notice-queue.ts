@@ -1,0 +1,74 @@
+// Delivers the driver's notices one at a time, in order.
+//
+// A listener can call the driver, and so cause new notices while older ones are still waiting. To keep the order, the
+// queue works in batches: a batch is all notices that are waiting when it starts, and new ones wait for the next batch.
+
+interface NoticeQueueSetup<Notice> {
+  /** Passes one notice to the listeners, which can call any method of the queue before this returns. */
+  deliver(notice: Notice): void
+  /** Called after each batch, unless the queue has been closed. */
+  batchDone(): void
+}
+
+export class NoticeQueue<Notice> {
+  readonly #setup: NoticeQueueSetup<Notice>
+  #waiting: Notice[] = []
+  /**
+   * The rest of the batch that's being delivered. It's an iterator, so that if a listener calls `finishBatch`, the
+   * inner loop continues where the outer loop is, and no notice is delivered twice.
+   */
+  #batch: Iterable<Notice> = []
+  #isDelivering = false
+  #isClosed = false
+
+  constructor(setup: NoticeQueueSetup<Notice>) {
+    this.#setup = setup
+  }
+
+  /** Queues a notice without delivering it. */
+  add(notice: Notice): void {
+    this.#waiting.push(notice)
+  }
+
+  /** Queues notices ahead of those that wait for the next batch, without delivering them. */
+  addFirst(notices: readonly Notice[]): void {
+    this.#waiting.unshift(...notices)
+  }
+
+  /** Delivers the waiting notices. A nested call from a listener does nothing, because the outer call gets to them. */
+  deliver(): void {
+    if (this.#isDelivering) return
+
+    this.#isDelivering = true
+    try {
+      this.deliverNow()
+    } finally {
+      this.#isDelivering = false
+    }
+  }
+
+  /** Delivers the waiting notices even if a listener calls this. To keep the order, call `finishBatch` first. */
+  deliverNow(): void {
+    while (this.#waiting.length > 0) {
+      this.#batch = this.#waiting.values()
+      this.#waiting = []
+      this.finishBatch()
+      if (!this.#isClosed) this.#setup.batchDone()
+    }
+  }
+
+  /** Delivers what's left of the current batch. */
+  finishBatch(): void {
+    for (const notice of this.#batch) {
+      // A listener for an earlier notice may have closed the queue.
+      if (this.#isClosed) return
+      this.#setup.deliver(notice)
+    }
+  }
+
+  /** Drops the notices that haven't been delivered, and any that are added later. */
+  close(): void {
+    this.#isClosed = true
+    this.#waiting = []
+  }
+}
