@@ -1,21 +1,24 @@
-// Converts between `Address` and the hosts and ports of Node.js. On a socket bound to `::`, Node.js uses the form
-// `::ffff:a.b.c.d` for IPv4 addresses. `addressOf` returns these addresses with 4 bytes.
+// Converts between our `Address` and the host strings and ports that Node.js uses. On a socket bound to `::`, Node.js
+// writes an IPv4 address in its IPv4-mapped form, `::ffff:a.b.c.d`. `addressOf` turns that into a plain 4-byte address.
 import { Address, isIpv4, isWildcard, parseIp } from '../../wire/address.ts'
 
 const MAPPED_PREFIX = '::ffff:'
 
-/** The last result of `addressOf` for each host, because parsing the sender's address takes time for each packet. */
+/** Caches the last result of `addressOf` for each host, so that we needn't parse the sender of every packet. */
 const recent = new Map<string, Address>()
 const MAX_RECENT = 1024
 
 /** Returns the address of a peer. Returns `undefined` if Node.js reports none, as for a closed socket. */
 export function addressOf(host: string | undefined, port: number | undefined): Address | undefined {
   if (host === undefined || port === undefined) return undefined
-  const known = recent.get(host)
-  if (known?.port === port) return known
+
+  const cached = recent.get(host)
+  if (cached?.port === port) return cached
+
   const ip = parseIp(bareHost(host))
   if (ip === undefined) return undefined
   const address = new Address(ip, port)
+
   if (recent.size === MAX_RECENT) recent.clear()
   recent.set(host, address)
   return address
@@ -23,11 +26,13 @@ export function addressOf(host: string | undefined, port: number | undefined): A
 
 /**
  * Returns the host to pass to Node.js to send a packet to `to`. Returns `undefined` if a UDP socket that is bound to
- * `local` cannot send to the address family of `to`.
+ * `local` can't send to the address family of `to`.
  */
 export function sendableHost(local: Uint8Array, to: Address): string | undefined {
   if (local.length === 4) return isIpv4(to.ip) ? to.host : undefined
   if (!isIpv4(to.ip)) return to.host
+
+  // An IPv6 socket can only send to an IPv4 address if it's bound to `::`.
   return isWildcard(local) ? MAPPED_PREFIX + to.host : undefined
 }
 

@@ -9,46 +9,48 @@ import { addressOf } from './peer-address.ts'
 import { TcpStream } from './stream.ts'
 
 /**
- * The maximum number of accepted connections at a time. Further connections are closed immediately, so that an
- * attacker cannot use up all file descriptors. Only a flood reaches this limit, because a member keeps at most 127
+ * The most accepted connections that can be open at a time. Node.js closes any further ones immediately, so that an
+ * attacker can't use up our file descriptors. Only a flood reaches this limit, because a member keeps at most 127
  * streams (driver/streams.ts) and 512 connections for messages.
  */
 const MAX_ACCEPTED = 1024
 /**
- * The maximum number of new connections that wait until this process accepts them. In a join burst, many members
- * connect at once. And a blocked process whose queue is full looks like a failed machine, so this is the most that
- * Linux allows by default.
+ * The length of the accept queue, in which new connections wait for this process. Many members connect at once in a
+ * join burst, and a blocked process with a full queue looks like a failed machine. So we ask for the most that Linux
+ * allows by default.
  */
 const BACKLOG = 4096
 
 const trace = tracer('node:tcp')
 
 interface ListenerHandlers {
-  /** A connection has been accepted. Its events follow in later turns. */
+  /** Called for each accepted connection. The socket emits its events in later turns of the event loop. */
   accepted(socket: net.Socket, peer: Address): void
-  /** The listener has failed permanently, and has closed itself. */
+  /** Called when the listener has failed for good, and has closed itself. */
   failed(error: Error): void
 }
 
 /**
  * Binds TCP to `local`, exclusively. Port 0 selects any free port. Connections are rejected until `start` is called.
- * Rejects with a `TransportError` if the address cannot be bound.
+ * Rejects with a `TransportError` if the address can't be bound.
  */
 export function listenTcp(local: Address, maxAccepted: number = MAX_ACCEPTED): Promise<TcpListener> {
   return new Promise((resolve, reject) => {
-    // A peer can close its side after its request, and still wait for the reply.
+    // We allow half-open connections, because a peer can close its side after its request and still wait for the reply.
     const server = net.createServer({ allowHalfOpen: true })
     server.maxConnections = maxAccepted
+
     const fail = (cause: unknown): void => reject(bindError('TCP', local, cause))
     server.once('error', fail)
-    const listening = { host: local.host, port: local.port, exclusive: true, ipv6Only: false, backlog: BACKLOG }
+
+    const options = { host: local.host, port: local.port, exclusive: true, ipv6Only: false, backlog: BACKLOG }
     try {
-      server.listen(listening, () => {
+      server.listen(options, () => {
         server.off('error', fail)
         resolve(new TcpListener(server))
       })
     } catch (cause) {
-      fail(cause) // the port is not valid
+      fail(cause) // `listen` throws if the port is invalid
     }
   })
 }
@@ -57,12 +59,14 @@ export function listenTcp(local: Address, maxAccepted: number = MAX_ACCEPTED): P
 export class TcpListener {
   readonly port: number
   readonly #server: net.Server
+  /** `undefined` before `start()` and after `close()`, when we discard incoming connections. */
   #handlers: ListenerHandlers | undefined
   #closed: Promise<void> | undefined
 
   constructor(server: net.Server) {
     this.#server = server
     this.port = (server.address() as net.AddressInfo).port
+
     server.on('connection', (socket) => {
       const peer = addressOf(socket.remoteAddress, socket.remotePort)
       if (this.#handlers === undefined || peer === undefined) discard(socket)
@@ -75,17 +79,18 @@ export class TcpListener {
       const handlers = this.#handlers
       trace('accept: %s', error.message)
       if (handlers === undefined || isTemporary(error)) return
+
       void this.close()
       handlers.failed(new TransportError(`TCP port ${this.port} failed: ${error.message}`, error))
     })
   }
 
-  /** Accepts connections from now on. */
+  /** Starts passing incoming connections to `handlers`. */
   start(handlers: ListenerHandlers): void {
     this.#handlers = handlers
   }
 
-  /** Accepts no more connections. Resolves when all accepted connections have closed. Idempotent. */
+  /** Stops listening. Resolves when all accepted connections have closed. Idempotent. */
   close(): Promise<void> {
     this.#handlers = undefined
     this.#closed ??= new Promise((resolve) => this.#server.close(() => resolve()))
@@ -93,11 +98,12 @@ export class TcpListener {
   }
 }
 
-/** Opens a stream to `to`. Never throws: a failure is reported to `closed(error)` in a later turn. */
+/** Opens a stream to `to`. Never throws: a failure is reported to `closed(error)` in a later turn of the event loop. */
 export function dialTcp(to: Address, handlers: StreamHandlers, onClose: (stream: TcpStream) => void): TcpStream {
   const socket = new net.Socket({ allowHalfOpen: true })
-  const stream = new TcpStream(socket, to, true, onClose)
+  const stream = new TcpStream(socket, to, 'dialled', onClose)
   stream.setHandlers(handlers)
+
   try {
     socket.connect({ host: to.host, port: to.port })
   } catch (error) {
@@ -106,7 +112,7 @@ export function dialTcp(to: Address, handlers: StreamHandlers, onClose: (stream:
   return stream
 }
 
-/** Closes a connection that was not passed to `accepted`, and ignores its errors. */
+/** Closes an incoming connection that we don't want, and ignores its errors. */
 function discard(socket: net.Socket): void {
   socket.on('error', () => {})
   socket.destroy()
