@@ -4,12 +4,12 @@
 // promises.
 import { AsyncResource } from 'node:async_hooks'
 
-const atImport = new AsyncResource('rollcall')
+const contextAtImport = new AsyncResource('rollcall')
 
 /**
- * Runs `task` in the async context in which rollcall was imported, which is normally empty. Each task gets a resource
- * of its own, because before Node.js 24, `enterWith` would change a shared one for good.
+ * Runs `task` in the async context in which rollcall was imported, which is normally empty. Each task gets its own
+ * `AsyncResource`, because before Node.js 24, a task that calls `enterWith` would change a shared one for good.
  */
 export function detached<Result>(task: () => Result): Result {
-  return atImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))
+  return contextAtImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))
 }

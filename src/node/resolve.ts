@@ -1,25 +1,25 @@
-// Resolves host names with the system's resolver, which also reads /etc/hosts. Such a lookup cannot be cancelled, and
-// keeps the process alive until it ends. Lookups of `dns.Resolver` can be cancelled, but do not read that file. Results
-// are not cached, because the addresses of seeds can change. The caller sets the time limit.
+// Resolves hostnames with the system's resolver. Its lookups can't be cancelled, and they keep the process alive until
+// they finish. We use it anyway, because the cancellable `dns.Resolver` doesn't read /etc/hosts. We cache nothing,
+// because the addresses of seeds can change, and we leave the timeout to the caller.
 //
-// Node.js runs only two such lookups at a time in a process. All instances of rollcall together run only one. If the
-// name server does not answer, the application can thus still do its own lookups.
+// Node.js runs only two such lookups at a time per process. So all our lookups wait in one queue, which every
+// `Membership` shares. If the name server doesn't respond, the application can then still do lookups of its own.
 import { lookup } from 'node:dns/promises'
 import { untilAborted } from '../base/abort.ts'
 import { TransportError } from '../base/errors.ts'
 import { parseIp } from '../wire/address.ts'
 import { codeOf } from './socket-errors.ts'
 
-/** Returns all addresses of a name, as text. */
+/** The part of `dns.lookup` that we use: it returns all addresses of a name, as strings. */
 type Lookup = (name: string, options: { all: true }) => Promise<readonly { readonly address: string }[]>
 
-/** Resolves when the latest lookup has ended, even if its signal was aborted before. */
-let latest: Promise<unknown> = Promise.resolve()
+/** Resolves when the last lookup in the queue has finished, even if that lookup's caller gave up earlier. */
+let queueTail: Promise<unknown> = Promise.resolve()
 
 /**
  * Returns all addresses of `name` without duplicates, in the order of the resolver. If `name` is an IP address,
  * returns this address. Rejects with a `TransportError` if there is no address, and with the signal's reason if
- * `signal` is aborted first. If the lookup has not begun by then, it never starts.
+ * `signal` is aborted first. A lookup that's still queued at that point never starts.
  */
 export async function resolveName(
   name: string,
@@ -29,17 +29,20 @@ export async function resolveName(
   signal?.throwIfAborted()
   const literal = parseIp(name)
   if (literal !== undefined) return [literal]
-  const lookingUp = latest.then(() => {
+
+  const lookingUp = queueTail.then(() => {
     signal?.throwIfAborted()
-    return addressesOf(name, lookupAll)
+    return lookUpAddresses(name, lookupAll)
   })
-  latest = lookingUp.catch(() => {})
-  const found = [...(await untilAborted(lookingUp, signal))].flatMap((text) => parseIp(text) ?? [])
+  queueTail = lookingUp.catch(() => {})
+
+  const addresses = await untilAborted(lookingUp, signal)
+  const found = [...addresses].flatMap((text) => parseIp(text) ?? [])
   if (found.length === 0) throw new TransportError(`can't resolve ${JSON.stringify(name)}: no addresses found`)
   return found
 }
 
-async function addressesOf(name: string, lookupAll: Lookup): Promise<ReadonlySet<string>> {
+async function lookUpAddresses(name: string, lookupAll: Lookup): Promise<ReadonlySet<string>> {
   try {
     const results = await lookupAll(name, { all: true })
     return new Set(results.map(({ address }) => address))
