@@ -11,8 +11,9 @@ export const MAX_KEYRING_FILE_BYTES = 102_400
 export function parseKeyringFile(bytes: Uint8Array): Keyring {
   const keys = parseList(bytes)
   if (keys.length === 0) throw new DecodeError('it contains no keys')
+
   try {
-    return new Keyring(keys.map((key, at) => parseKey(key, `entry ${at}`)))
+    return new Keyring(keys.map((key, index) => parseKey(key, `entry ${index}`)))
   } catch (error) {
     if (error instanceof OptionsError) throw new DecodeError(`${error.option}: ${error.limit}`)
     throw error
@@ -28,9 +29,10 @@ function parseList(bytes: Uint8Array): readonly string[] {
   try {
     list = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch {
-    // The error of the parser is dropped, because it quotes the text, which can contain keys.
+    // We drop the JSON parser's error, because it quotes the file, which can contain secret keys.
     throw new DecodeError("it isn't valid JSON")
   }
+
   if (!Array.isArray(list) || list.some((key) => typeof key !== 'string')) {
     throw new DecodeError("it isn't an array of base64 keys")
   }
