@@ -1,26 +1,30 @@
-// Detects that a test waits for a simulation in which no virtual time passes.
+// Detects an idle simulation: one in which no task runs, because nobody is advancing virtual time. A test that awaits
+// simulated code at that point would hang, so `Simulation.explainIdle` uses this to fail it with a hint.
 import { nodeClock } from '../../node/clock.ts'
 
-/** The time between two checks, in milliseconds of real time. */
+/** How often we check whether a task has run, in milliseconds of real time. */
 const CHECK_EVERY_MS = 50
+/** The simulation counts as idle after this many checks in a row have found that no task ran. */
 const MAX_IDLE_CHECKS = 20
 
 /**
  * Calls `onIdle` once if no task of a simulation has run for about a second of real time. Returns a function that
- * cancels the call. Counts checks instead of measuring the time, because this process may have been stopped for a
- * second.
- * @param steps returns the number of tasks that have run
+ * cancels the call. We count checks instead of measuring the time, because the test's own process may have been
+ * suspended for that second.
+ * @param steps returns how many tasks have run so far
  */
 export function whenIdle(steps: () => number, onIdle: () => void): () => void {
   let lastSteps = steps()
   let idleChecks = 0
-  const wait = (): (() => void) => nodeClock.wakeAt(nodeClock.now() + CHECK_EVERY_MS, check)
+
+  const scheduleCheck = (): (() => void) => nodeClock.wakeAt(nodeClock.now() + CHECK_EVERY_MS, check)
   const check = (): void => {
     idleChecks = steps() === lastSteps ? idleChecks + 1 : 0
     lastSteps = steps()
-    if (idleChecks < MAX_IDLE_CHECKS) cancel = wait()
+    if (idleChecks < MAX_IDLE_CHECKS) cancelNextCheck = scheduleCheck()
     else onIdle()
   }
-  let cancel = wait()
-  return () => cancel()
+
+  let cancelNextCheck = scheduleCheck()
+  return () => cancelNextCheck()
 }

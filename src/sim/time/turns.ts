@@ -1,20 +1,24 @@
-// Runs the tasks of a simulation, each in its own turn: a `setImmediate` callback. After each turn, Node runs all
-// promise continuations. Code that awaits (`await membership.join(...)`) therefore continues at the virtual time at
-// which its promise was resolved, before any later task. The order does not depend on real time, so a run can be
-// replayed, unless its code awaits real timers or real I/O.
-//
-// Turns are queued in batches, because one iteration of Node's event loop takes ten times as long as a callback. With
-// Node 20, a single turn takes 0.8 µs, and a turn in a batch 0.06 µs.
-const { setImmediate } = globalThis // kept, because a test runner may replace it by a fake later
+// Runs the tasks of a simulation, each in its own turn. Here, a turn is one real `setImmediate` callback. After each
+// turn, Node.js runs all pending promise continuations. So code that awaits, as in `await membership.join(...)`,
+// continues at the virtual time at which its promise was resolved, before any later task. That order doesn't depend on
+// real time, so a run can be replayed, unless its code awaits real timers or real I/O.
+
+// Captured when this module loads, because a test runner may replace the global with a fake later.
+const { setImmediate } = globalThis
+
 /**
- * Fake timers of Jest, Vitest and Sinon have a property `clock`. A fake `setImmediate` would never call its
- * callback.
+ * Whether `setImmediate` was already a fake when this module loaded, in which case it would never call its callback.
+ * The fakes of Jest, Vitest and Sinon all have a `clock` property.
  */
 const IS_FAKE: boolean = 'clock' in setImmediate
 
+/**
+ * How many turns we queue at once. An iteration of the Node.js event loop takes ten times as long as a callback: on
+ * Node.js 20, a turn on its own takes 0.8 µs, and a turn in a batch 0.06 µs.
+ */
 const BATCH_TURNS = 64
 
-/** Calls `turn` in one turn after another until it returns false. If it throws, rejects with that error. */
+/** Calls `turn` once per turn, and resolves when it returns false. If `turn` throws, rejects with that error. */
 export function takeTurns(turn: () => boolean): Promise<void> {
   if (IS_FAKE) {
     const hint = "install fake timers after importing it, or don't fake setImmediate"
@@ -24,9 +28,11 @@ export function takeTurns(turn: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     let queued = 0
     let isDone = false
-    const take = (): void => {
+
+    const takeTurn = (): void => {
       queued--
-      if (isDone) return
+      if (isDone) return // the rest of the last batch still fires, but has nothing to do
+
       try {
         isDone = !turn()
         if (isDone) resolve()
@@ -34,12 +40,13 @@ export function takeTurns(turn: () => boolean): Promise<void> {
         isDone = true
         reject(error)
       }
-      if (!isDone && queued === 0) queue()
+      if (!isDone && queued === 0) queueBatch()
     }
 
-    const queue = (): void => {
-      for (; queued < BATCH_TURNS; queued++) setImmediate(take)
+    const queueBatch = (): void => {
+      for (; queued < BATCH_TURNS; queued++) setImmediate(takeTurn)
     }
-    queue()
+
+    queueBatch()
   })
 }
