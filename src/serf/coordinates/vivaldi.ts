@@ -1,20 +1,29 @@
 // Vivaldi network coordinates (Dabek et al. 2004; serf-behaviour §34). Each measured round-trip time moves the
 // coordinate of this member a little. In the end, the distance between two coordinates predicts the round-trip time
-// between their members. As in the paper, coordinates have a height. Serf adds adjustments (Lee et al. 2010), a median
-// filter and gravity (both Ledlie et al. 2007). All times are in seconds.
+// between their members. All times and distances are in seconds. A coordinate has four parts:
+//
+//   vector      a position in Euclidean space
+//   height      a delay that's added to every distance from this member, for its access link (as in the paper)
+//   error       how unsure the member is of its position. The larger the error, the further a measurement moves it
+//   adjustment  a correction that Serf adds to every distance, from recent mispredictions (Lee et al. 2010)
+//
+// Serf also adds a median filter for the measurements, and gravity (both Ledlie et al. 2007).
 import type { Random } from '../../base/random.ts'
 import type { Coordinate } from '../../wire/types.ts'
 
 // The constants of Serf. All members of a cluster must use the same values.
 const DIMENSIONS = 8
 const MAX_ERROR = 1.5
-/** The largest weight of one round-trip time in the error of a coordinate (`c_e` in the paper). */
+/** One measurement makes up at most this share of a coordinate's new `error` (`c_e` in the Vivaldi paper). */
 const ERROR_SHARE = 0.25
-/** The largest part of a wrong distance that one round-trip time corrects (`c_c` in the paper). */
+/** One measurement corrects at most this share of a wrongly predicted distance (`c_c` in the Vivaldi paper). */
 const FORCE_SHARE = 0.25
+/** A coordinate's `adjustment` is computed from this many of the latest measurements. */
 const ADJUSTMENT_SAMPLES = 20
 const MIN_HEIGHT = 10e-6
+/** We use the median of this many of the latest round-trip times to a member. */
 const FILTER_SAMPLES = 3
+/** Gravity pulls a coordinate towards the origin by `(distance / GRAVITY_RHO)²` seconds in each update. */
 const GRAVITY_RHO = 150
 /**
  * Coordinates count as equal if their distance is at most this many seconds. Shorter round-trip times are raised to
@@ -25,7 +34,7 @@ const ZERO = 1e-6
 const MAX_RTT = 10
 
 /**
- * No number in an accepted coordinate, or in the coordinate of this member, is larger than this.
+ * The largest absolute value of any number in a coordinate, whether it's a peer's or our own.
  * Differs (D-33): Serf has no such limit.
  */
 const MAX_DISTANCE = 2 * MAX_RTT
@@ -51,10 +60,11 @@ export function distance(one: Coordinate, other: Coordinate): number {
 export class Vivaldi {
   readonly #random: Random
   readonly #origin: Coordinate
-  /** The last round-trip times to each member. */
-  readonly #filters = new Map<string, number[]>()
-  readonly #adjustments: number[] = new Array<number>(ADJUSTMENT_SAMPLES).fill(0)
-  #adjustmentAt = 0
+  /** The latest round-trip times to each member, for the median filter. */
+  readonly #recentRtts = new Map<string, number[]>()
+  /** A ring buffer of the latest mispredictions: the measured round-trip time minus the raw distance. */
+  readonly #mispredictions: number[] = new Array<number>(ADJUSTMENT_SAMPLES).fill(0)
+  #nextMispredictionAt = 0
   #own: Coordinate
 
   /**
@@ -82,33 +92,35 @@ export class Vivaldi {
     if (problem !== undefined) return problem
     if (!(rttSeconds >= 0 && rttSeconds <= MAX_RTT)) return `the round-trip time is ${rttSeconds} s`
 
-    const samples = [...(this.#filters.get(name) ?? []), rttSeconds].slice(-FILTER_SAMPLES)
+    const samples = [...(this.#recentRtts.get(name) ?? []), rttSeconds].slice(-FILTER_SAMPLES)
     const rtt = medianOf(samples)
+
+    // We work on a copy of our coordinate, because we may still have to reject the result.
     const { vector, error, adjustment, height } = this.#own
     const draft: Draft = { vector: vector.slice(), error, adjustment, height }
     this.#applyRtt(draft, other, rtt)
-    const sample = rtt - rawDistance(draft, other)
 
-    // The adjustment is limited, not rejected. It depends on earlier samples, so the next round-trip times would be
-    // rejected too.
-    draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(sample)))
+    // An adjustment that's too large is clamped instead of rejected. It depends on earlier measurements, so if we
+    // rejected this one, we'd reject the next ones too.
+    const misprediction = rtt - rawDistance(draft, other)
+    draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
-    const isNumber = hasOnlyNumbers(draft)
 
-    // The height can change too much if the other coordinate is very near, because the change is divided by the
-    // distance.
-    if (isNumber && !isNear(draft)) {
-      return `it would move this member more than ${MAX_DISTANCE} s away`
-    }
-    this.#filters.set(name, samples)
-    this.#adjustments[this.#adjustmentAt] = sample
-    this.#adjustmentAt = (this.#adjustmentAt + 1) % ADJUSTMENT_SAMPLES
-    this.#own = isNumber ? draft : this.#origin
+    // If the other coordinate is very close to ours, our height can jump out of range, because `#move` divides the
+    // change in height by the distance between the two.
+    const isFiniteDraft = hasOnlyFiniteNumbers(draft)
+    if (isFiniteDraft && !isInRange(draft)) return `it would move this member more than ${MAX_DISTANCE} s away`
+
+    this.#recentRtts.set(name, samples)
+    this.#mispredictions[this.#nextMispredictionAt] = misprediction
+    this.#nextMispredictionAt = (this.#nextMispredictionAt + 1) % ADJUSTMENT_SAMPLES
+    // If the computation has produced NaN or Infinity, we start over from the origin.
+    this.#own = isFiniteDraft ? draft : this.#origin
     return undefined
   }
 
   remove(name: string): void {
-    this.#filters.delete(name)
+    this.#recentRtts.delete(name)
   }
 
   /**
@@ -121,19 +133,20 @@ export class Vivaldi {
     const rtt = Math.max(measured, ZERO)
     const relativeError = Math.abs(expected - rtt) / rtt
     const weight = error / Math.max(error + other.error, ZERO)
+
     const corrected = ERROR_SHARE * weight * relativeError + error * (1 - ERROR_SHARE * weight)
     draft.error = Math.min(MAX_ERROR, corrected)
     this.#move(draft, FORCE_SHARE * weight * (rtt - expected), other)
   }
 
   /**
-   * Returns half the average difference between measured and predicted round-trip times, including the new `sample`.
-   * As in Serf, missing samples count as 0.
+   * Returns half the average difference between measured and predicted round-trip times, with `latest` in place of the
+   * oldest difference. As in Serf, missing samples count as 0.
    */
-  #adjustmentWith(sample: number): number {
+  #adjustmentWith(latest: number): number {
     let sum = 0
     for (let at = 0; at < ADJUSTMENT_SAMPLES; at++) {
-      sum += at === this.#adjustmentAt ? sample : (this.#adjustments[at] as number)
+      sum += at === this.#nextMispredictionAt ? latest : (this.#mispredictions[at] as number)
     }
     return sum / (2 * ADJUSTMENT_SAMPLES)
   }
@@ -142,20 +155,24 @@ export class Vivaldi {
   #applyGravity(draft: Draft): void {
     const away = distance(this.#origin, draft)
     const share = away / GRAVITY_RHO
-    // Not `share ** 2`, because its last digit can differ between JavaScript engines.
+    // We multiply instead of using `share ** 2`, whose last digit can differ between JavaScript engines.
     this.#move(draft, -(share * share), this.#origin)
   }
 
-  /** Moves `draft` away from `other` by `force` seconds, or in a random direction if both are at the same place. */
+  /**
+   * Moves `draft` away from `other` by `force` seconds, or towards it if `force` is negative. If both are at the same
+   * place, the direction is random.
+   */
   #move(draft: Draft, force: number, other: Coordinate): void {
     const { vector, height } = draft
     const direction = vector.slice()
     for (let at = 0; at < vector.length; at++) direction[at] = (vector[at] as number) - (other.vector[at] as number)
     const length = lengthOf(direction)
     const isApart = length > ZERO
-    const unit = isApart ? length : this.#randomise(direction)
+    const directionLength = isApart ? length : this.#randomise(direction)
+
     for (let at = 0; at < vector.length; at++) {
-      vector[at] = (vector[at] as number) + ((direction[at] as number) / unit) * force
+      vector[at] = (vector[at] as number) + ((direction[at] as number) / directionLength) * force
     }
     if (isApart) draft.height = Math.max(MIN_HEIGHT, ((height + other.height) * force) / length + height)
   }
@@ -165,6 +182,8 @@ export class Vivaldi {
     for (let at = 0; at < direction.length; at++) direction[at] = this.#random.fraction() - 0.5
     const length = lengthOf(direction)
     if (length > ZERO) return length
+
+    // The random vector is too short to give a direction, so we use the first axis.
     direction.fill(0)
     direction[0] = 1
     return 1
@@ -188,27 +207,30 @@ function medianOf(samples: readonly number[]): number {
 function problemOf(other: Coordinate, dimensions: number): string | undefined {
   const { vector, error, height } = other
   if (vector.length !== dimensions) return `it has ${vector.length} dimensions instead of ${dimensions}`
-  if (!hasOnlyNumbers(other)) return 'it contains a number that is not finite'
-  if (!isNear(other)) return `it is more than ${MAX_DISTANCE} s away`
+  if (!hasOnlyFiniteNumbers(other)) return 'it contains a number that is not finite'
+  if (!isInRange(other)) return `it is more than ${MAX_DISTANCE} s away`
   if (error < 0 || error > MAX_ERROR || height < 0) return `its error (${error}) or height (${height}) is out of range`
   return undefined
 }
 
-function hasOnlyNumbers({ vector, error, adjustment, height }: Coordinate): boolean {
+function hasOnlyFiniteNumbers({ vector, error, adjustment, height }: Coordinate): boolean {
   return (
     vector.every(Number.isFinite) && Number.isFinite(error) && Number.isFinite(adjustment) && Number.isFinite(height)
   )
 }
 
-function isNear({ vector, adjustment, height }: Coordinate): boolean {
-  return vector.every(isNearNumber) && isNearNumber(adjustment) && isNearNumber(height)
+function isInRange({ vector, adjustment, height }: Coordinate): boolean {
+  return vector.every(isNumberInRange) && isNumberInRange(adjustment) && isNumberInRange(height)
 }
 
-function isNearNumber(part: number): boolean {
+function isNumberInRange(part: number): boolean {
   return Math.abs(part) <= MAX_DISTANCE
 }
 
-// This function and `lengthOf` use loops. With `map` and `reduce`, an update takes three times as long.
+/**
+ * Returns the distance between two coordinates, with their heights but without their adjustments. This function and
+ * `lengthOf` use loops, because with `map` and `reduce` an update takes three times as long.
+ */
 function rawDistance(one: Coordinate, other: Coordinate): number {
   let sum = 0
   for (let at = 0; at < one.vector.length; at++) {
