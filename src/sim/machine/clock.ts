@@ -1,23 +1,27 @@
-// The clock of one machine. It can run faster or slower than virtual time, but never jumps or goes backwards. Timers
-// use the time of this clock, and are rescheduled when its rate changes. The clock belongs to the machine, so it
-// outlasts the processes there.
+// The clock of one machine. It can run faster or slower than the simulation's virtual time (drift), but never jumps or
+// goes backwards. A timer is set for a time on this clock, so we convert that to a virtual time for the schedule, and
+// convert it again whenever the clock's rate changes.
 import { OptionsError } from '../../base/errors.ts'
 import type { FaultCounters } from '../links/traffic.ts'
 import type { Schedule, Scheduled } from '../time/schedule.ts'
 
-/** Limits of `ratio`. A clock outside of these limits is broken rather than drifting. */
+/** The limits of a clock's `ratio`. A clock outside of these limits is broken rather than drifting. */
 const SLOWEST = 0.1
 const FASTEST = 10
+
 /**
- * Because of rounding, the virtual time that is computed for a timer can be slightly too early. This time is then
- * increased in steps until the timer is due. A step is `ROUNDING_MS` plus a share of the virtual time, because the
- * rounding error grows with the time.
+ * The two parts of the step by which `#scheduleTimer` corrects a rounding error: a fixed time, plus a share of the
+ * virtual time, because floating-point errors grow with the size of the number.
  */
 const ROUNDING_MS = 1e-6
 const ROUNDING_RATIO: number = 4 * Number.EPSILON
 
-/** A class instead of an object literal, for speed (see `Entry` in schedule.ts). */
+/** A placeholder for `Timer.scheduled`, because a timer has to exist before it can be scheduled. */
+const NOT_SCHEDULED: Scheduled = { at: Number.POSITIVE_INFINITY }
+
+/** A class instead of an object literal, for speed (see `Entry` in time/schedule.ts). */
 class Timer {
+  /** When the timer is due, on the machine's clock. */
   readonly at: number
   readonly wake: () => void
   scheduled: Scheduled
@@ -33,14 +37,15 @@ export class HostClock {
   readonly #schedule: Schedule
   readonly #counters: readonly FaultCounters[]
   /**
-   * All timers, in the order in which they were set. An array instead of a `Set`, because a `Set` is reallocated
-   * repeatedly when entries come and go.
+   * The pending timers, in the order in which they were set. An array instead of a `Set`, because a `Set` is
+   * reallocated repeatedly when entries come and go.
    */
   readonly #timers: Timer[] = []
   #ratio = 1
-  /** At the last change of `ratio`: the time of this clock, and the virtual time. */
-  #baseTime = 0
-  #baseNow = 0
+  /** What this clock showed when `ratio` was last set. */
+  #baseClockTime = 0
+  /** The virtual time at which `ratio` was last set. */
+  #baseVirtualTime = 0
 
   constructor(schedule: Schedule, counters: readonly FaultCounters[] = []) {
     this.#schedule = schedule
@@ -59,9 +64,12 @@ export class HostClock {
     if (!(ratio >= SLOWEST && ratio <= FASTEST)) {
       throw new OptionsError('ratio', ratio, `must be from ${SLOWEST} to ${FASTEST}, where 1 is an exact clock`)
     }
-    this.#baseTime = this.now()
-    this.#baseNow = this.#schedule.now
+
+    // The new rate applies from the current reading on, so that the clock doesn't jump.
+    this.#baseClockTime = this.now()
+    this.#baseVirtualTime = this.#schedule.now
     this.#ratio = ratio
+
     for (const timer of this.#timers) {
       this.#schedule.cancel(timer.scheduled)
       timer.scheduled = this.#scheduleTimer(timer)
@@ -70,17 +78,42 @@ export class HostClock {
 
   /** The time of this clock, in milliseconds. */
   now(): number {
-    return this.#baseTime + (this.#schedule.now - this.#baseNow) * this.#ratio
+    return this.#clockTimeAt(this.#schedule.now)
   }
 
   /** Calls `wake` as soon as this clock has reached `at`. Returns a function that cancels the call. */
   wakeAt(at: number, wake: () => void): () => void {
-    const timer = new Timer(at, wake, NEVER)
+    const timer = new Timer(at, wake, NOT_SCHEDULED)
     timer.scheduled = this.#scheduleTimer(timer)
     this.#timers.push(timer)
     return () => {
       if (this.#remove(timer)) this.#schedule.cancel(timer.scheduled)
     }
+  }
+
+  #clockTimeAt(virtualTime: number): number {
+    return this.#baseClockTime + (virtualTime - this.#baseVirtualTime) * this.#ratio
+  }
+
+  #scheduleTimer(timer: Timer): Scheduled {
+    const { now } = this.#schedule
+    let virtualAt = this.#baseVirtualTime + (timer.at - this.#baseClockTime) / this.#ratio
+
+    // Rounding can make `virtualAt` slightly too early, and the timer would fire before the clock shows its time. So we
+    // move `virtualAt` forward in tiny steps until the timer is due.
+    while (virtualAt >= now && this.#clockTimeAt(virtualAt) < timer.at) {
+      virtualAt += ROUNDING_MS + virtualAt * ROUNDING_RATIO
+    }
+
+    return this.#schedule.at(virtualAt, () => this.#fire(timer))
+  }
+
+  #fire(timer: Timer): void {
+    this.#remove(timer)
+    if (this.#ratio !== 1) {
+      for (const counters of this.#counters) counters.drifted++
+    }
+    timer.wake()
   }
 
   /**
@@ -89,27 +122,12 @@ export class HostClock {
    */
   #remove(timer: Timer): boolean {
     const timers = this.#timers
-    const place = timers.indexOf(timer)
-    if (place < 0) return false
-    for (let at = place + 1; at < timers.length; at++) timers[at - 1] = timers[at] as Timer
+    const index = timers.indexOf(timer)
+    if (index < 0) return false
+
+    // Does what `splice(index, 1)` does, without allocating an array for the result.
+    for (let next = index + 1; next < timers.length; next++) timers[next - 1] = timers[next] as Timer
     timers.pop()
     return true
   }
-
-  #scheduleTimer(timer: Timer): Scheduled {
-    const { now } = this.#schedule
-    let virtualAt = this.#baseNow + (timer.at - this.#baseTime) / this.#ratio
-    while (virtualAt >= now && this.#baseTime + (virtualAt - this.#baseNow) * this.#ratio < timer.at) {
-      virtualAt += ROUNDING_MS + virtualAt * ROUNDING_RATIO
-    }
-    return this.#schedule.at(virtualAt, () => this.#fire(timer))
-  }
-
-  #fire(timer: Timer): void {
-    this.#remove(timer)
-    if (this.#ratio !== 1) for (const counters of this.#counters) counters.drifted++
-    timer.wake()
-  }
 }
-
-const NEVER: Scheduled = { at: Number.POSITIVE_INFINITY }

@@ -1,5 +1,5 @@
-// A simulated disk. It can fail in several ways. Operations complete immediately, unless the disk is stuck. A disk
-// belongs to a machine, and keeps its files when a process ends.
+// A machine's simulated disk: files in memory, and the faults that a test can inject. Operations take no virtual time,
+// unless the disk is stuck. The files survive when a process exits or crashes.
 import { copyOf } from '../../base/bytes.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Storage } from '../../driver/host.ts'
@@ -15,11 +15,12 @@ export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
 
 /** A process that uses the disk. */
 interface Process {
-  /** True after the process has ended. Its pending disk operations then never complete. */
+  /** True once the process has exited or crashed. Its pending disk operations then never complete. */
   readonly hasEnded: boolean
 }
 
-const DISK_FAULTS: Readonly<Record<DiskFault, string>> = {
+/** How the transcript describes each fault. */
+const FAULT_DESCRIPTIONS: Readonly<Record<DiskFault, string>> = {
   full: 'disk is full',
   'read-only': 'disk is read-only',
   sync: 'disk fails to sync',
@@ -42,6 +43,7 @@ export class SimDisk implements Storage {
    */
   onChange: ((description: string) => void) | undefined
   #fault: DiskFault | undefined
+  /** One function for each operation that hangs on the `stuck` fault. Calling it resumes the operation. */
   #waitingOperations: (() => void)[] = []
 
   /** The current fault. Assign one to inject it, or `undefined` to clear it and let blocked operations continue. */
@@ -50,8 +52,9 @@ export class SimDisk implements Storage {
   }
 
   set fault(fault: DiskFault | undefined) {
-    if (fault !== this.#fault) this.onChange?.(fault === undefined ? 'disk works again' : DISK_FAULTS[fault])
+    if (fault !== this.#fault) this.onChange?.(fault === undefined ? 'disk works again' : FAULT_DESCRIPTIONS[fault])
     this.#fault = fault
+
     if (fault === 'stuck') return
     for (const resume of this.#waitingOperations.splice(0)) resume()
   }
@@ -87,9 +90,11 @@ export class SimDisk implements Storage {
   mount(process: Process): Storage {
     const ifRunning = async <Value>(work: () => Promise<Value>): Promise<Value> => {
       await this.#waitWhileStuck()
+      // A process that has exited mustn't touch the disk or run any more code, so its operation hangs forever.
       if (process.hasEnded) await new Promise(() => {})
       return work()
     }
+
     return {
       readFile: (path, maxBytes) => ifRunning(() => this.readFile(path, maxBytes)),
       replaceFile: (path, bytes) => ifRunning(() => this.replaceFile(path, bytes)),
@@ -108,11 +113,13 @@ export class SimDisk implements Storage {
   /** Writes a file as a member would, subject to the current fault. */
   async replaceFile(path: string, bytes: Uint8Array): Promise<void> {
     await this.#waitWhileStuck()
+
     if (this.#fault === 'read-only') throw this.#fail('read-only', 'EROFS', 'read-only file system')
     if (this.#fault === 'full' && bytes.length > this.roomBytes) {
       throw this.#fail('full', 'ENOSPC', 'no space left on device')
     }
     if (this.#fault === 'sync') throw this.#fail('sync', 'EIO', 'i/o error')
+
     this.put(path, bytes)
   }
 
@@ -122,6 +129,7 @@ export class SimDisk implements Storage {
     return path
   }
 
+  /** Counts an operation that `fault` has failed, and returns an error with a `code`, as Node.js would throw. */
   #fail(fault: DiskFault, code: string, message: string): Error {
     this.effects[fault]++
     return Object.assign(new Error(`${code}: ${message}`), { code })
