@@ -1,5 +1,4 @@
-// The value of an option that sets a latency, such as `latencyMs`: checks it, and draws a random latency from it.
-// links.ts chooses the latency of each packet, and network.ts delivers the packet after this time.
+// The value of a latency option such as `latencyMs`: its type, its validation, and how to draw a latency from it.
 import { OptionsError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 
@@ -17,6 +16,10 @@ export interface UniformLatency {
  */
 export type Latency = number | UniformLatency | ((random: Random) => number)
 
+/**
+ * Draws one latency, in milliseconds.
+ * @throws OptionsError if `latency` is a function that returns an invalid time
+ */
 export function drawLatency(latency: Latency, random: Random): number {
   if (typeof latency === 'number') return latency
   if (typeof latency === 'function') return checkedMs('latencyMs', latency(random))
@@ -24,7 +27,7 @@ export function drawLatency(latency: Latency, random: Random): number {
 }
 
 /**
- * Returns the latency if it is valid. If the latency is a function, `drawLatency` checks its results.
+ * Returns the latency if it's valid. A function is accepted as it is, because `drawLatency` checks each of its results.
  * @throws OptionsError
  */
 export function checkLatency(option: string, latency: Latency): Latency {
@@ -33,14 +36,18 @@ export function checkLatency(option: string, latency: Latency): Latency {
   if (typeof latency !== 'object' || latency === null) {
     throw new OptionsError(option, latency, 'must be milliseconds, a range or a function')
   }
-  checkedMs(`${option}.maxMs`, latency.maxMs, checkedMs(`${option}.minMs`, latency.minMs))
+
+  const { maxMs } = latency
+  const minMs = checkedMs(`${option}.minMs`, latency.minMs)
+  checkedMs(`${option}.maxMs`, maxMs, minMs)
   return latency
 }
 
 /** Describes a latency for the transcript. */
 export function latencyInWords(latency: Latency): string {
   if (typeof latency === 'number') return `${latency} ms`
-  return typeof latency === 'function' ? 'computed by a function' : `${latency.minMs} to ${latency.maxMs} ms`
+  if (typeof latency === 'function') return 'computed by a function'
+  return `${latency.minMs} to ${latency.maxMs} ms`
 }
 
 function checkedMs(option: string, ms: number, atLeast = 0): number {

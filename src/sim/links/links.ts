@@ -1,7 +1,10 @@
-// The links between machines: latency, loss, duplicates, reordering, cuts and rules. When a packet or a piece of a TCP
-// stream is sent, the link decides whether and when it arrives. Data that was sent before a cut therefore still
-// arrives. Streams retransmit lost data, as real TCP does, so a loss or a short cut only delays the data. Duplicates,
-// reordering and the size limit do not apply to streams.
+// The links between machines. A link is the path from one machine to another, in that direction only. It can be slow or
+// lossy, or be cut, which blocks it until it's healed. latency-option.ts draws the latencies, and traffic.ts counts
+// what happened to the traffic.
+//
+// A transmission is a UDP packet or a piece of a TCP stream. The link decides whether and when it arrives at the moment
+// it's sent, so data that was sent before a cut still arrives. Streams retransmit lost data, as real TCP does, so a
+// loss or a short cut only delays them. Duplicates, reordering and the size limit don't apply to streams.
 import { checkKeys, checkObject } from '../../base/check.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
@@ -71,10 +74,15 @@ export type CutKind = 'all' | 'packets'
 
 /** The largest payload of a UDP packet. */
 export const MAX_UDP_BYTES = 65_507
+/** The latency from a machine to itself. */
 const LOOPBACK_MS = 0.02
 
 type Link = Required<LinkOptions>
 
+/** A value for some of the links, by the name of the sending machine and then of the receiving machine. */
+type ByLink<Value> = Map<string, Map<string, Value>>
+
+/** The defaults of `LinkOptions`: a fast local network with no faults. */
 const LAN: Link = {
   latencyMs: { minMs: 0.2, maxMs: 1 },
   lossRatio: 0,
@@ -93,35 +101,35 @@ export const LINK_OPTIONS: readonly (keyof LinkOptions)[] = Object.keys(LAN) as 
 export class Links {
   readonly #random: Random
   #default: Link
-  readonly #ownOptions = new Map<string, Map<string, Link>>()
-  readonly #cuts = new Map<string, Map<string, CutKind>>()
+  /** The links that were configured individually with `set`. Later changes to `#default` don't affect them. */
+  readonly #overrides: ByLink<Link> = new Map()
+  readonly #cuts: ByLink<CutKind> = new Map()
   readonly #rules = new Set<Rule>()
 
   /** @internal */
   constructor(random: Random, options: LinkOptions = {}) {
     this.#random = random
-    this.#default = resolve(options, LAN)
+    this.#default = applyOptions(options, LAN)
   }
 
   /**
-   * Sets properties of all links for which `set` was not called. Properties that are not given stay as they are.
+   * Changes the given properties of every link, except the links that were configured individually with `set`.
    * @throws OptionsError
    * @internal
    */
   setDefault(options: LinkOptions): void {
     checkFields(options)
-    this.#default = resolve(options, this.#default)
+    this.#default = applyOptions(options, this.#default)
   }
 
   /**
-   * Sets properties of the link from one machine to another, in this direction only. Properties that are not given
-   * stay as they are.
+   * Changes the given properties of the link from one machine to another, in this direction only.
    * @throws OptionsError
    * @internal
    */
   set(from: string, to: string, options: LinkOptions): void {
     checkFields(options)
-    put(this.#ownOptions, from, to, resolve(options, this.#linkBetween(from, to)))
+    put(this.#overrides, from, to, applyOptions(options, this.#linkBetween(from, to)))
   }
 
   /**
@@ -133,7 +141,8 @@ export class Links {
   }
 
   /**
-   * Restores all cut links, all links from and to one machine, or the link between two machines in this direction.
+   * Restores cut links: `heal()` all of them, `heal(a)` those from and to machine `a`, and `heal(a, b)` only the one
+   * from `a` to `b`.
    * @internal
    */
   heal(from?: string, to?: string): void {
@@ -159,11 +168,12 @@ export class Links {
   }
 
   /**
-   * Returns the latency of a transmission in milliseconds, or why it is dropped.
+   * Returns the latency of a transmission in milliseconds, or why it's dropped.
    * @internal
    */
   latencyOrDrop(from: string, to: string, carries: Transmission['carries'], bytes: number): number | LinkDrop {
     if (from === to) return LOOPBACK_MS
+
     if (this.#cuts.size > 0) {
       const cut = this.#cuts.get(from)?.get(to)
       if (cut === 'all' || (cut === 'packets' && carries === 'packet')) return 'cut'
@@ -171,6 +181,7 @@ export class Links {
 
     const link = this.#linkBetween(from, to)
     if (carries === 'packet' && bytes > link.maxPacketBytes) return 'too-big'
+
     let ms = drawLatency(link.latencyMs, this.#random)
     if (this.#rules.size > 0) {
       const transmission: Transmission = { from, to, carries, bytes }
@@ -180,31 +191,38 @@ export class Links {
         if (decision !== 'pass') ms += decision.delayMs
       }
     }
-    return link.lossRatio > 0 && this.#random.fraction() < link.lossRatio ? 'loss' : ms
+
+    return this.#drawChance(link.lossRatio) ? 'loss' : ms
   }
 
   /**
-   * Returns the additional latency of a packet that was not dropped. It is 0, unless the packet is reordered.
+   * Draws whether a packet is reordered. Returns its extra latency if so, and otherwise 0.
    * @internal
    */
   reorderDelay(from: string, to: string): number {
     const { reorderRatio, reorderMs } = this.#linkBetween(from, to)
-    const isReordered = from !== to && reorderRatio > 0 && this.#random.fraction() < reorderRatio
+    const isReordered = from !== to && this.#drawChance(reorderRatio)
     return isReordered ? drawLatency(reorderMs, this.#random) : 0
   }
 
   /**
-   * Returns the latency of a duplicate of the packet, or `undefined` if the packet is not duplicated.
+   * Draws whether a packet is duplicated. Returns the duplicate's latency if so, and otherwise `undefined`.
    * @internal
    */
   duplicateLatency(from: string, to: string): number | undefined {
     const { duplicateRatio, latencyMs } = this.#linkBetween(from, to)
-    const isDuplicated = from !== to && duplicateRatio > 0 && this.#random.fraction() < duplicateRatio
+    const isDuplicated = from !== to && this.#drawChance(duplicateRatio)
     return isDuplicated ? drawLatency(latencyMs, this.#random) : undefined
   }
 
   #linkBetween(from: string, to: string): Link {
-    return (this.#ownOptions.size > 0 ? this.#ownOptions.get(from)?.get(to) : undefined) ?? this.#default
+    if (this.#overrides.size === 0) return this.#default
+    return this.#overrides.get(from)?.get(to) ?? this.#default
+  }
+
+  /** Returns true with the probability `ratio`. A ratio of 0 doesn't use up a random number. */
+  #drawChance(ratio: number): boolean {
+    return ratio > 0 && this.#random.fraction() < ratio
   }
 }
 
@@ -225,11 +243,16 @@ function checkFields(options: LinkOptions): void {
   checkKeys(options, LINK_OPTIONS)
 }
 
-/** Returns `base` with the properties that are given. */
-function resolve(options: LinkOptions, base: Link): Link {
+/**
+ * Returns a copy of `base` in which the properties that `options` gives are replaced.
+ * @throws OptionsError if a value is invalid
+ */
+function applyOptions(options: LinkOptions, base: Link): Link {
   const link = Object.fromEntries(LINK_OPTIONS.map((name) => [name, options[name] ?? base[name]])) as unknown as Link
+
   checkLatency('latencyMs', link.latencyMs)
   checkLatency('reorderMs', link.reorderMs)
+
   for (const option of ['lossRatio', 'duplicateRatio', 'reorderRatio'] as const) {
     const ratio = link[option]
     if (!(ratio >= 0 && ratio <= 1)) throw new OptionsError(option, ratio, 'must be from 0 to 1')
@@ -242,7 +265,7 @@ function resolve(options: LinkOptions, base: Link): Link {
   return link
 }
 
-function put<Value>(table: Map<string, Map<string, Value>>, from: string, to: string, value: Value): void {
+function put<Value>(table: ByLink<Value>, from: string, to: string, value: Value): void {
   const row = table.get(from)
   if (row === undefined) table.set(from, new Map([[to, value]]))
   else row.set(to, value)

@@ -1,4 +1,5 @@
-// Counts the packets and streams of a network, and defines the observer that writes them to the transcript.
+// The counters for a network's packets, streams and faults, and the interface through which the transcript observes the
+// network.
 import type { LinkDrop } from './links.ts'
 
 /**
@@ -70,6 +71,7 @@ export interface PacketCount {
  */
 export type PacketDrop = LinkDrop | 'no-host' | 'host-down' | 'no-listener' | 'buffer-full'
 
+/** How often each fault had an effect other than dropping a packet. */
 export type FaultCounters = Traffic['effects']
 
 export function addPacket(count: PacketCount, bytes: number): void {
