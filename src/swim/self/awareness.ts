@@ -21,7 +21,7 @@ export class Awareness {
     this.#score = Math.max(0, Math.min(this.#maxScore, this.#score + delta))
   }
 
-  /** Returns the duration multiplied by the score plus one. */
+  /** Stretches a timeout by the score: it stays the same at 0, doubles at 1, triples at 2, and so on. */
   scale(ms: number): number {
     return ms * (this.#score + 1)
   }
