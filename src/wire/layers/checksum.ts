@@ -1,6 +1,6 @@
-// CRC-32 (IEEE 802.3, reflected, polynomial 0xedb88320).
+// The checksum in a packet's crc layer: CRC-32 (IEEE 802.3, reflected, polynomial 0xedb88320).
 
-/** The lookup table of the algorithm: how each value of a byte changes the checksum. */
+/** CRC-32's lookup table, which lets `crc32` process a whole byte in one step, instead of bit by bit. */
 const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   let sum = byte
   for (let bit = 0; bit < 8; bit++) sum = sum & 1 ? (sum >>> 1) ^ 0xedb88320 : sum >>> 1

@@ -1,4 +1,4 @@
-// The compound message, which carries several messages in one packet.
+// The compound message, which carries several messages, its parts, in one packet.
 //    07 | count | length of each message, two bytes | messages
 // Source: wire-protocol §3.6.
 import { assert } from '../../base/assert.ts'
@@ -6,20 +6,24 @@ import { DecodeError } from '../../base/errors.ts'
 import { MAX_COMPOUND_COUNT, MAX_COMPOUND_PART_BYTES } from '../limits.ts'
 import { SwimType } from '../types.ts'
 
-/** The size of the type byte and the message count. */
+/** The bytes that a compound adds once: its type byte and the number of parts. */
 export const COMPOUND_OVERHEAD_BYTES = 2
-/** For each message, the size of its length field. */
+/** The bytes that a compound adds for each part: the part's length. */
 export const PART_OVERHEAD_BYTES = 2
 
 /** @param parts at most 255 encoded messages of at most 65,535 bytes each */
 export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   assert(parts.length <= MAX_COMPOUND_COUNT, 'a compound counts its messages in one byte')
-  let length = COMPOUND_OVERHEAD_BYTES + PART_OVERHEAD_BYTES * parts.length
-  let at = length
+
+  const headerLength = COMPOUND_OVERHEAD_BYTES + PART_OVERHEAD_BYTES * parts.length
+  let length = headerLength
   for (const part of parts) length += part.length
   const all = new Uint8Array(length)
   all[0] = SwimType.compound
   all[1] = parts.length
+
+  // Each part's length goes into the header, big-endian, and the part itself goes to the offset `at`.
+  let at = headerLength
   for (let index = 0; index < parts.length; index++) {
     const part = parts[index] as Uint8Array
     assert(part.length <= MAX_COMPOUND_PART_BYTES, 'a compound gives the length of a message in two bytes')
@@ -32,9 +36,9 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 interface DecodedCompound {
-  /** The complete parts. They share memory with the compound, and can be empty. */
+  /** The parts that arrived in full. They share memory with the compound, and can be empty. */
   readonly parts: readonly Uint8Array[]
-  /** The number of parts according to the header. It is higher than `parts.length` if the compound was cut short. */
+  /** The number of parts according to the header. That's more than `parts.length` if the compound was cut short. */
   readonly count: number
 }
 
