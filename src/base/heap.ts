@@ -1,30 +1,33 @@
-// A binary heap, which finds the entry with the earliest time. Entries with the same time keep the order in which they
-// were added, so that a simulation can be repeated exactly.
+// A binary min-heap: a priority queue whose first entry is the one with the earliest time. Entries with the same time
+// keep the order in which they were added, so that a simulation can be repeated exactly.
+//
+// The tree is stored in an array. The children of index i are at 2i + 1 and 2i + 2, and no child is earlier than its
+// parent. Each entry knows its own index, so `remove` doesn't have to search for it.
 
 export interface HeapEntry {
-  /** The time of the entry. Must not change while the entry is in the heap. */
+  /** The time that the heap sorts by. Must not change while the entry is in the heap. */
   readonly at: number
-  /** Set by the heap: the number of entries that were added before this entry. */
+  /** A sequence number, which breaks ties between equal times. `Heap.add` sets it. */
   order: number
-  /** Set by the heap: the index of the entry, or -1 if it is not in the heap. */
+  /** The entry's position in the heap's array. The heap keeps it up to date, and `Heap.remove` sets it to -1. */
   index: number
 }
 
 export class Heap<Entry extends HeapEntry> {
   readonly #entries: Entry[] = []
-  #order = 0
+  #nextOrder = 0
 
+  /** The earliest entry. */
   get first(): Entry | undefined {
     return this.#entries[0]
   }
 
-  /** Returns all entries in the order in which they were added. */
-  inOrder(): Entry[] {
+  inInsertionOrder(): Entry[] {
     return this.#entries.toSorted((left, right) => left.order - right.order)
   }
 
   add(entry: Entry): void {
-    entry.order = this.#order++
+    entry.order = this.#nextOrder++
     entry.index = this.#entries.length
     this.#entries.push(entry)
     this.#moveUp(entry)
@@ -34,6 +37,7 @@ export class Heap<Entry extends HeapEntry> {
   remove(entry: Entry): void {
     const last = this.#entries.pop() as Entry
     if (last !== entry) {
+      // Fill the gap with the last entry, which may belong higher or lower in the tree.
       last.index = entry.index
       this.#entries[last.index] = last
       this.#moveUp(last)
@@ -46,32 +50,46 @@ export class Heap<Entry extends HeapEntry> {
     this.#entries.length = 0
   }
 
+  /**
+   * Moves an entry toward the root, past every parent that's later. Instead of swapping at each level, the loop shifts
+   * the parents down, and the entry is written once at the end.
+   */
   #moveUp(entry: Entry): void {
     const entries = this.#entries
     let index = entry.index
+
     while (index > 0) {
-      const parent = entries[(index - 1) >> 1] as Entry
+      const parentIndex = (index - 1) >> 1 // `>> 1` halves and rounds down.
+      const parent = entries[parentIndex] as Entry
       if (!isBefore(entry, parent)) break
+
       entries[index] = parent
       parent.index = index
-      index = (index - 1) >> 1
+      index = parentIndex
     }
+
     entries[index] = entry
     entry.index = index
   }
 
+  /** Moves an entry away from the root, until neither of its children is earlier. */
   #moveDown(entry: Entry): void {
     const entries = this.#entries
     let index = entry.index
+
     for (;;) {
-      let child = 2 * index + 1
-      if (child >= entries.length) break
-      if (child + 1 < entries.length && isBefore(entries[child + 1] as Entry, entries[child] as Entry)) child++
-      const earliest = entries[child] as Entry
-      if (!isBefore(earliest, entry)) break
-      entries[index] = earliest
-      earliest.index = index
-      index = child
+      const left = 2 * index + 1
+      const right = left + 1
+      if (left >= entries.length) break
+
+      const isRightEarlier = right < entries.length && isBefore(entries[right] as Entry, entries[left] as Entry)
+      const childIndex = isRightEarlier ? right : left
+      const child = entries[childIndex] as Entry
+      if (!isBefore(child, entry)) break
+
+      entries[index] = child
+      child.index = index
+      index = childIndex
     }
 
     entries[index] = entry

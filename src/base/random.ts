@@ -1,10 +1,11 @@
 // The random number generator of simulations and tests: xoshiro128** (Blackman and Vigna, "Scrambled Linear
 // Pseudorandom Number Generators", 2018). SplitMix32 derives its state from the seed, so that similar seeds give
-// unrelated numbers. An observer can predict these numbers. A real member therefore gets its random numbers from its
-// host (membership/start/host-random.ts).
+// unrelated numbers. An observer can predict these numbers, so a real member gets its random numbers from its host
+// instead (membership/start/host-random.ts).
 
 /** A seeded pseudorandom number generator: the same seed gives the same sequence. Not cryptographically secure. */
 export class Random {
+  // The generator's 128 bits of state, as four 32-bit words.
   #a: number
   #b: number
   #c: number
@@ -13,7 +14,7 @@ export class Random {
   /** @param seed any 32-bit integer */
   constructor(seed: number) {
     let state = seed >>> 0
-    const next = (): number => {
+    const splitMix32 = (): number => {
       state = (state + 0x9e3779b9) >>> 0
       let mixed = state
       mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)
@@ -21,15 +22,17 @@ export class Random {
       return (mixed ^ (mixed >>> 16)) >>> 0
     }
 
-    this.#a = next()
-    this.#b = next()
-    this.#c = next()
-    this.#d = next() | 1 // The state must not be all zeros.
+    this.#a = splitMix32()
+    this.#b = splitMix32()
+    this.#c = splitMix32()
+    this.#d = splitMix32() | 1 // Set one bit, because a state of all zeros would only ever give zeros.
   }
 
   /** Returns an integer from 0 to 2^32 - 1. */
   uint32(): number {
     const scrambled = Math.imul(rotateLeft(Math.imul(this.#b, 5), 7), 9) >>> 0
+
+    // Advance the state. The steps and constants are those of xoshiro128**.
     const shifted = this.#b << 9
     this.#c ^= this.#a
     this.#d ^= this.#b
@@ -37,6 +40,7 @@ export class Random {
     this.#a ^= this.#d
     this.#c ^= shifted
     this.#d = rotateLeft(this.#d, 11)
+
     return scrambled
   }
 

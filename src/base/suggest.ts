@@ -1,35 +1,40 @@
-// The error for an unknown name of an option or event, with the name that was probably meant.
+// Builds the error for an unknown name, such as a misspelled option or event, with a "did you mean" hint.
 import { OptionsError } from './errors.ts'
 
 /** If no known name is similar, the error lists all known names, but only if there are at most this many. */
 const MAX_NAMES_LISTED = 16
 
-/** Maximum number of different letters in two similar names. */
+/** A known name counts as similar to a misspelled one if they differ by at most this many letters. */
 const MAX_DISTANCE = 2
 
 /**
- * Returns the error for a name that does not exist. The error does not contain the value, because the value of a
- * misspelt option can be an encryption key.
+ * Returns the error for a name that doesn't exist. The error leaves out the option's value, because the value of a
+ * misspelled option could be a secret key.
  * @param kind what the name is, such as `option`
  */
 export function unknownName(kind: string, name: string, known: Iterable<string>): OptionsError {
-  const names = [...known]
-  const similar = similarName(name, names)
-  let hint = ''
-  if (similar !== undefined) hint = `: did you mean "${similar}"?`
-  else if (names.length <= MAX_NAMES_LISTED) hint = ` (known: ${names.join(', ')})`
-  const message = `unknown ${kind} "${name}"${hint}`
+  const message = `unknown ${kind} "${name}"${hintFor(name, [...known])}`
   return new OptionsError(name, undefined, message, message)
 }
 
+function hintFor(name: string, known: readonly string[]): string {
+  const similar = similarName(name, known)
+  if (similar !== undefined) return `: did you mean "${similar}"?`
+  if (known.length <= MAX_NAMES_LISTED) return ` (known: ${known.join(', ')})`
+  return ''
+}
+
 /**
- * Returns the most similar known name. If no known name is similar, but exactly one contains `name`, returns that
- * one.
+ * Returns the known name that's most similar to `name`, ignoring case. If none is similar, but exactly one contains
+ * `name`, returns that one.
  */
 function similarName(name: string, known: readonly string[]): string | undefined {
   const wanted = name.toLowerCase()
+  // A short name must match more closely: at most one letter in three may differ.
+  const allowedDistance = Math.min(MAX_DISTANCE, Math.floor(name.length / 3))
+
   let best: string | undefined
-  let bestDistance = Math.min(MAX_DISTANCE, Math.floor(name.length / 3)) + 1
+  let bestDistance = allowedDistance + 1
   for (const candidate of known) {
     const distance = editDistance(wanted, candidate.toLowerCase())
     if (distance < bestDistance) {
@@ -37,22 +42,27 @@ function similarName(name: string, known: readonly string[]): string | undefined
       bestDistance = distance
     }
   }
-
   if (best !== undefined) return best
-  const longer = known.filter((candidate) => candidate.toLowerCase().includes(wanted))
-  return longer.length === 1 ? longer[0] : undefined
+
+  const containing = known.filter((candidate) => candidate.toLowerCase().includes(wanted))
+  return containing.length === 1 ? containing[0] : undefined
 }
 
-/** Returns how many letters must be inserted, removed or replaced to turn one text into the other (Levenshtein). */
+/** Returns how many letters must be inserted, removed or replaced to turn one string into the other (Levenshtein). */
 function editDistance(left: string, right: string): number {
-  let row = Array.from({ length: right.length + 1 }, (_, at) => at)
-  for (const [at, letter] of [...left].entries()) {
-    const next = [at + 1]
-    for (const [column, other] of [...right].entries()) {
-      const replaced = (row[column] as number) + (letter === other ? 0 : 1)
-      next.push(Math.min(replaced, (row[column + 1] as number) + 1, (next[column] as number) + 1))
+  // `row[n]` is the distance between the letters of `left` that we've read so far and the first n letters of `right`.
+  let row = Array.from({ length: right.length + 1 }, (_, column) => column)
+
+  for (const [at, leftLetter] of [...left].entries()) {
+    const nextRow = [at + 1]
+    for (const [column, rightLetter] of [...right].entries()) {
+      const byReplacing = (row[column] as number) + (leftLetter === rightLetter ? 0 : 1)
+      const byRemoving = (row[column + 1] as number) + 1
+      const byInserting = (nextRow[column] as number) + 1
+      nextRow.push(Math.min(byReplacing, byRemoving, byInserting))
     }
-    row = next
+    row = nextRow
   }
+
   return row[right.length] as number
 }
