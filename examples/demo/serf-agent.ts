@@ -38,12 +38,13 @@ process.on('message', (command: Command) => {
   if (command.action !== 'join') process.exit(0)
   serf('join', command.seed).catch((error: unknown) => report({ kind: 'warning', text: String(error) }))
 })
-// main.ts has exited.
+// The IPC channel disconnects when main.ts exits.
 process.once('disconnect', () => process.exit(1))
 if (!process.connected) process.exit(1)
 
-for (let isListening = false; ; ) {
-  // Fails until the agent is listening.
+let isListening = false
+while (true) {
+  // `serf members` fails until the agent is listening.
   const members = await listMembers().catch(() => [])
   if (members.length > 0 && !isListening) {
     isListening = true

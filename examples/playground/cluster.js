@@ -130,8 +130,10 @@ export async function start() {
   await sim.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - sim.now)
 }
 
-/** Returns two sentences: what happened, and who runs the job. After a button press, the second is empty until the job
- *  is next due. */
+/**
+ * Returns two sentences: what happened, and who runs the job. After a button press, the second is empty until the job
+ * is next due.
+ */
 export function sentences() {
   // Non-breaking hyphens keep each name on one line.
   return [last.sentence, ownerSentence()].map((sentence) => sentence.replaceAll('-', '\u2011'))

@@ -47,7 +47,8 @@ const cards = NAMES.map((name) => {
 // Each half of a line shows how the instance at that end sees the other one.
 const pairs = NAMES.flatMap((from) => NAMES.filter((to) => to !== from).map((to) => ({ from, to })))
 const halves = pairs.map(({ from, to }) => {
-  const [[x1, y1], [x2, y2]] = [PLACES[from], PLACES[to]]
+  const [x1, y1] = PLACES[from]
+  const [x2, y2] = PLACES[to]
   return `<line x1="${x1}" y1="${y1}" x2="${(x1 + x2) / 2}" y2="${(y1 + y2) / 2}" />`
 })
 find('svg').innerHTML = `${halves.join('')}<path />`
@@ -62,9 +63,9 @@ function draw() {
     const isRunning = sim.names.includes(name)
     const isOwner = owners.has(name)
     const seen = isRunning ? sim.member(name).members({ state: 'alive' }).length - 1 : 0
-    set(card, 'className', `instance ${isOwner ? 'owner' : isRunning ? '' : 'killed'}`)
-    const sees = `sees ${seen} ${seen === 1 ? 'other' : 'others'}`
-    set(state, 'textContent', isOwner ? 'runs the job' : isRunning ? sees : 'killed')
+    const { style, text } = cardStatus({ isOwner, isRunning, seen })
+    set(card, 'className', `instance ${style}`)
+    set(state, 'textContent', text)
     set(killButton, 'textContent', isRunning ? 'Kill' : 'Restart')
     set(killButton, 'ariaLabel', `${killButton.textContent} ${name}`)
     set(busyButton, 'hidden', !isRunning)
@@ -92,6 +93,12 @@ function draw() {
   shownSecond = second
 }
 
+function cardStatus({ isOwner, isRunning, seen }) {
+  if (isOwner) return { style: 'owner', text: 'runs the job' }
+  if (!isRunning) return { style: 'killed', text: 'killed' }
+  return { style: '', text: `sees ${seen} ${seen === 1 ? 'other' : 'others'}` }
+}
+
 /** Sets a property only if it changed, because screen readers announce every update. */
 function set(element, property, value) {
   if (element[property] !== value) element[property] = value
@@ -108,7 +115,8 @@ function drawEvent({ at, name, type, peer }) {
 }
 
 function drawPacket(from, to) {
-  const [[x1, y1], [x2, y2]] = [PLACES[from], PLACES[to]]
+  const [x1, y1] = PLACES[from]
+  const [x2, y2] = PLACES[to]
   const packet = document.createElement('i')
   const flight = animate(packet, { left: [`${x1}%`, `${x2}%`], top: [`${y1}%`, `${y2}%`] }, PACKET_MS)
   if (flight === undefined) return
