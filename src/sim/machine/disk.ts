@@ -15,7 +15,7 @@ export type DiskFault = 'full' | 'read-only' | 'sync' | 'stuck'
 
 /** A process that uses the disk. */
 interface Process {
-  /** True once the process has exited or crashed. Its pending disk operations then never complete. */
+  /** True once the process has crashed (`SimHost.kill`). Its pending disk operations then never complete. */
   readonly hasEnded: boolean
 }
 
@@ -84,13 +84,13 @@ export class SimDisk implements Storage {
   }
 
   /**
-   * Returns one process's view of the disk. Operations still pending when the process exits never complete.
+   * Returns one process's view of the disk. Operations still pending when the process crashes never complete.
    * @internal
    */
   mount(process: Process): Storage {
     const ifRunning = async <Value>(work: () => Promise<Value>): Promise<Value> => {
       await this.#waitWhileStuck()
-      // A process that has exited mustn't touch the disk or run any more code, so its operation hangs forever.
+      // A process that has crashed mustn't touch the disk or run any more code, so its operation hangs forever.
       if (process.hasEnded) await new Promise(() => {})
       return work()
     }

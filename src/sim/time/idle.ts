@@ -11,7 +11,7 @@ const MAX_IDLE_CHECKS = 20
  * Calls `onIdle` once if no task of a simulation has run for about a second of real time. Returns a function that
  * cancels the call. We count checks instead of measuring the time, because the test's own process may have been
  * suspended for that second.
- * @param steps returns how many tasks have run so far
+ * @param steps returns the number of steps so far, that is, how many tasks have run
  */
 export function whenIdle(steps: () => number, onIdle: () => void): () => void {
   let lastSteps = steps()

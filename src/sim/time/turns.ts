@@ -1,5 +1,7 @@
-// Runs the tasks of a simulation, each in its own turn. Here, a turn is one real `setImmediate` callback. After each
-// turn, Node.js runs all pending promise continuations. So code that awaits, as in `await membership.join(...)`,
+// Runs the tasks of a simulation, each in its own real turn: one `setImmediate` callback of Node.js. The turns in this
+// file have nothing to do with those of a simulated event loop (machine/event-loop.ts).
+//
+// After each real turn, Node.js runs all pending promise continuations. So code such as `await membership.join(...)`
 // continues at the virtual time at which its promise was resolved, before any later task. That order doesn't depend on
 // real time, so a run can be replayed, unless its code awaits real timers or real I/O.
 
@@ -18,7 +20,7 @@ const IS_FAKE: boolean = 'clock' in setImmediate
  */
 const BATCH_TURNS = 64
 
-/** Calls `turn` once per turn, and resolves when it returns false. If `turn` throws, rejects with that error. */
+/** Calls `turn` once per real turn, and resolves when it returns false. If `turn` throws, rejects with that error. */
 export function takeTurns(turn: () => boolean): Promise<void> {
   if (IS_FAKE) {
     const hint = "install fake timers after importing it, or don't fake setImmediate"
