@@ -59,7 +59,7 @@ export class Heap<Entry extends HeapEntry> {
     let index = entry.index
 
     while (index > 0) {
-      const parentIndex = (index - 1) >> 1 // `>> 1` halves and rounds down.
+      const parentIndex = (index - 1) >> 1
       const parent = entries[parentIndex] as Entry
       if (!isBefore(entry, parent)) break
 
