@@ -2,6 +2,7 @@
 //
 // A listener can call the driver, and so cause new notices while older ones are still waiting. To keep the order, the
 // queue works in batches: a batch is all notices that are waiting when it starts, and new ones wait for the next batch.
+// A listener that can't wait for them calls `Driver.flushEvents`, which has an example.
 
 interface NoticeQueueSetup<Notice> {
   /** Passes one notice to the listeners, which can call any method of the queue before this returns. */

@@ -3,7 +3,7 @@
 // count here, because each of them causes a warning of its own (swim/swim.ts).
 import { BUSY_MS } from '../swim/swim.ts'
 
-/** Short pauses are added up over a period of at least this length. The first one after that ends the period. */
+/** We add up short pauses for this long. The next short pause then makes us check the total and start a new period. */
 const PERIOD_MS = 20_000
 
 /**
