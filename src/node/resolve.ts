@@ -2,8 +2,8 @@
 // they finish. We use it anyway, because the cancellable `dns.Resolver` doesn't read /etc/hosts. We cache nothing,
 // because the addresses of seeds can change, and we leave the timeout to the caller.
 //
-// Node.js runs only two such lookups at a time per process. So all our lookups wait in one queue, which every
-// `Membership` shares. If the name server doesn't respond, the application can then still do lookups of its own.
+// Node.js runs only two such lookups at a time per process. We take just one of those two slots: our lookups run one
+// after another, in a queue that every `Membership` shares. So if ours hangs, the application still has the other slot.
 import { lookup } from 'node:dns/promises'
 import { untilAborted } from '../base/abort.ts'
 import { TransportError } from '../base/errors.ts'
