@@ -57,7 +57,8 @@ function belongsToMachine(ip: Uint8Array, host: Pick<Host, 'ownAddresses'>): boo
 
 /**
  * Returns the address ranges that members may be in, or `undefined` if any address is allowed. Without `allowedCidrs`,
- * a member that accepts unencrypted traffic allows only private addresses and its own machine's.
+ * a member that accepts unencrypted traffic allows only private addresses, its own machine's, and the IP in its
+ * `advertise` option (or else in `bind`).
  */
 export function allowedRanges(
   { allowedCidrs, keyring, keyringPath, verifyIncoming, advertise, bind }: ResolvedOptions,

@@ -5,6 +5,9 @@ import type { OpenedSnapshot } from '../../driver/snapshot-file.ts'
 import type { Keyring } from '../../wire/layers/keyring.ts'
 import type { ResolvedOptions } from '../options.ts'
 
+/** The `name` of a snapshot that names no member: a new snapshot, or one that Serf wrote. */
+const NO_NAME = ''
+
 export interface StartWarning {
   readonly code: WarningCode
   readonly message: string
@@ -33,10 +36,9 @@ function comparableText({ primary, keys }: Keyring): string {
 export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnapshot | undefined): StartWarning[] {
   if (snapshot === undefined) return []
   const { name, snapshotPath } = options
-  const { file, skipped } = snapshot
+  const { skipped } = snapshot
 
-  const belongsToOtherMember = file === undefined
-  if (belongsToOtherMember) {
+  if (belongsToOtherMember(snapshot)) {
     const problem = `the snapshot ${snapshotPath} belongs to "${snapshot.name}", but this member is "${name}"`
     const result = "The file is ignored, so this member won't rejoin automatically"
     const advice = "If it's a copy, delete it. Otherwise, fix snapshotPath or name"
@@ -49,12 +51,20 @@ export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnaps
     warnings.push({ code: 'message-invalid', message })
   }
 
-  // rollcall writes the member's name into its snapshots. A new snapshot has no name, and neither has one from Serf.
-  const isFromPreviousProcess = snapshot.name !== ''
+  // rollcall writes the member's name into its snapshots, so a name shows that a rollcall process has used this one.
+  const isFromPreviousProcess = snapshot.name !== NO_NAME
   if (isFromPreviousProcess && !snapshot.hasLeft) {
     const problem = "the previous process with this snapshot didn't call leave(). It may have crashed"
     const causes = 'still be running, or have missed SIGTERM because it was started by a shell or npm'
     warnings.push({ code: 'no-leave', message: `${problem}, ${causes}` })
   }
   return warnings
+}
+
+/**
+ * Returns true if the snapshot names a member other than the `name` option. `SnapshotFile.open` reports that by
+ * returning the snapshot without a `file`.
+ */
+export function belongsToOtherMember({ file }: OpenedSnapshot): boolean {
+  return file === undefined
 }
