@@ -3,9 +3,11 @@ import type { Context } from '../context.ts'
 import type { StartedMember } from '../start/start.ts'
 
 /**
- * What joining needs from the `Membership`, together with what's known only after the start: the protocol (`serf`),
- * the address that this member listens on (`bound`), the ports of a seed that names none (`defaultPorts`), and the
- * names of the members in the snapshot, by address (`knownPeers`).
+ * What joining needs from the `Membership`, plus the values that are known only once this member has started:
+ * - `serf`: the protocol
+ * - `bound`: the address that this member listens on
+ * - `defaultPorts`: the ports to try if a seed has no port
+ * - `knownPeers`: the names of the members in the snapshot, by address
  */
 export type JoinContext = Pick<Context, 'options' | 'host' | 'driver' | 'random' | 'log' | 'isRunning'> & StartedMember
 

@@ -1,4 +1,4 @@
-// The limits on what other members can make this one keep in memory, and the backpressure that enforces them.
+// Limits how much memory other members' messages can take up in this process. Backpressure enforces the limits.
 //
 // A message is *held* from when it's decoded until its response is queued. Held bytes are an estimate of what that
 // costs: the size of the message, plus `CALL_BYTES`, plus `VALUE_BYTES` for each value in it. A broadcast whose handler
@@ -18,13 +18,13 @@
 // *Unsent* bytes are responses that we've queued, but that haven't left this process yet. *Buffered* bytes are the
 // unsent ones, plus an incomplete incoming frame, plus an estimate for the delayed responses.
 //
-// Nothing watches these numbers. Code that changes a connection's held bytes or waiting messages must call
-// `pauseOrResumeReading` (`hold` and `release` do), and code that reads from it, or queues or delays a response, must
-// call `limitBuffers`.
+// The limits aren't checked automatically. After changing a connection's held bytes or waiting messages, call
+// `pauseOrResumeReading` (`hold` and `release` do). After reading from a connection, or queueing or delaying a
+// response, call `limitBuffers`.
 //
 // While we don't read a connection, TCP makes the sender wait. Its `send` rejects once too many of its messages have no
-// response (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward that limit, but
-// they too get an error response while other members' messages exceed `MAX_TOTAL_HELD_BYTES`.
+// response (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward that limit. But
+// they still get an error response while the messages from other members exceed `MAX_TOTAL_HELD_BYTES`.
 
 const MIB = 1_048_576
 

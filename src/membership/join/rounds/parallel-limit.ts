@@ -1,18 +1,18 @@
 // Limits how many machines one round contacts at the same time. Each contact takes a slot, and there are 4 at first.
 //
-// A contact that has no connection after a second gives up its slot, and adds another. So if the seeds are down, 8 more
-// contacts start after a second, 16 more a second later, and then 32 more each second. That way, seeds that are down
-// delay the rest only a little.
+// If a contact hasn't connected after a second, it frees its slot, and the limit grows by one slot. So if the seeds are
+// down, 8 more contacts start after a second, 16 more a second later, and then 32 more each second. That way, seeds
+// that are down delay the rest only a little.
 //
-// A contact that has a connection keeps its slot for longer, and adds none. Its seed is only slow, and more connections
-// would make things worse for a cluster that's overloaded.
+// If a contact has connected, it keeps its slot for longer, and the limit doesn't grow. Its seed is only slow, and more
+// connections would make things worse for a cluster that's overloaded.
 import type { Driver } from '../../../driver/driver.ts'
 
 const INITIAL_SLOTS = 4
 const MAX_SLOTS = 32
 /** A contact that hasn't finished after this long is slow, and the round may start another alongside it. */
 export const SLOW_MS = 1000
-/** A seed that accepts the connection may be hung, so its contact loses the slot after this many times `SLOW_MS`. */
+/** A contact that has connected loses its slot after `MAX_CHECKS * SLOW_MS`, because the seed may be hung. */
 const MAX_CHECKS = 5
 
 export interface Contact {
