@@ -10,8 +10,8 @@ import type { StartWarning } from './warnings.ts'
 interface Advertised {
   readonly ip: Uint8Array
   /**
-   * Tells whether an address belongs to this machine, for when the advertised address has to be corrected. Absent if
-   * the user has set the address with `advertise` or `bind`, because then the address never changes.
+   * Returns true if an IP belongs to this machine. It's used to correct a wrong advertised address. Absent if the user
+   * has set the address with `advertise` or `bind`, because then the address never changes.
    */
   readonly isOwnIp?: (ip: Uint8Array) => boolean
   /** The warnings to emit after the start. */
@@ -56,9 +56,9 @@ function belongsToMachine(ip: Uint8Array, host: Pick<Host, 'ownAddresses'>): boo
 }
 
 /**
- * Returns the address ranges that members may be in, or `undefined` if any address is allowed. Without `allowedCidrs`,
- * a member that accepts unencrypted traffic allows only private addresses, its own machine's, and the IP in its
- * `advertise` option (or else in `bind`).
+ * Returns the address ranges that members may be in, or `undefined` if any address is allowed. If `allowedCidrs` isn't
+ * set and this member accepts unencrypted traffic, we allow only private addresses, this machine's addresses, and the
+ * IP in the `advertise` option (or else in `bind`).
  */
 export function allowedRanges(
   { allowedCidrs, keyring, keyringPath, verifyIncoming, advertise, bind }: ResolvedOptions,

@@ -1,5 +1,5 @@
-// Warnings about the keyring file and the snapshot that a member finds when it starts. `startMember` only collects
-// these warnings, and lifecycle.ts emits them after the start.
+// The warnings for problems with the keyring file or the snapshot, which a member finds when it starts. `startMember`
+// only collects these warnings, and lifecycle.ts emits them after the start.
 import type { WarningCode } from '../../base/errors.ts'
 import type { OpenedSnapshot } from '../../driver/snapshot-file.ts'
 import type { Keyring } from '../../wire/layers/keyring.ts'
@@ -51,7 +51,7 @@ export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnaps
     warnings.push({ code: 'message-invalid', message })
   }
 
-  // rollcall writes the member's name into its snapshots, so a name shows that a rollcall process has used this one.
+  // rollcall writes the member's name into its snapshots. So if this snapshot has a name, a rollcall process used it.
   const isFromPreviousProcess = snapshot.name !== NO_NAME
   if (isFromPreviousProcess && !snapshot.hasLeft) {
     const problem = "the previous process with this snapshot didn't call leave(). It may have crashed"
