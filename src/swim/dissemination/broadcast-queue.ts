@@ -17,8 +17,8 @@ export interface BroadcastOptions {
   /** The member that the broadcast is about. The new broadcast replaces a queued one about the same member. */
   readonly about?: string
   /**
-   * Called when the broadcast has left the queue, because it was transmitted often enough, replaced or dropped. But a
-   * replacement that has no `done` of its own inherits this one, so the call waits for the replacement.
+   * Called when the broadcast has left the queue, because it was transmitted often enough, replaced or dropped. There's
+   * one exception: if the replacing broadcast has no `done` of its own, it inherits this callback.
    */
   readonly done?: Done | undefined
   /**
@@ -127,8 +127,8 @@ export class BroadcastQueue {
     for (let at = 0; at < this.size && drawn.length < maxParts; ) {
       const next = this.#sorted[at] as Broadcast
       if (next.length > maxLength) {
-        // Broadcasts with the same urgency and transmit count are sorted from long to short. So instead of stepping
-        // over each one that's too long, we jump to where the newest possible broadcast that just fits would be.
+        // Broadcasts with the same urgency and transmit count are sorted from long to short. So we can skip all the
+        // ones that are too long with one search. The infinite `id` sorts before every real broadcast of `maxLength`.
         at = this.#positionOf({ ...next, length: maxLength, id: Number.POSITIVE_INFINITY })
       } else {
         drawn.push(next)

@@ -21,8 +21,8 @@ export function advanceRound(state: DetectorState): MemberRecord | undefined {
     (member) => releaseIfExpired(state, member),
   )
 
-  // The first lost member that the round has skipped gets a ping, but we don't wait for an ack. That way, the cluster
-  // as a whole pings each lost member about once in two probe intervals.
+  // If we've just skipped recently lost members, we ping the first of them, without waiting for an ack. That way, the
+  // cluster as a whole pings each lost member about once in two probe intervals.
   if (firstLost !== undefined) pingSuspect(state, firstLost, nextSeqNo(state))
 
   return target
