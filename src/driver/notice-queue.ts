@@ -1,8 +1,8 @@
 // Delivers the driver's notices one at a time, in order.
 //
 // A listener can call the driver, and so cause new notices while older ones are still waiting. To keep the order, the
-// queue works in batches: a batch is all notices that are waiting when it starts, and new ones wait for the next batch.
-// A listener that can't wait for them calls `Driver.flushEvents`, which has an example.
+// queue works in batches. A batch takes all waiting notices, and later ones wait for the next batch. If a listener
+// needs them delivered immediately, it calls `Driver.flushEvents`. See the example there.
 
 interface NoticeQueueSetup<Notice> {
   /** Passes one notice to the listeners, which can call any method of the queue before this returns. */
@@ -31,7 +31,7 @@ export class NoticeQueue<Notice> {
     this.#waiting.push(notice)
   }
 
-  /** Queues notices ahead of those that wait for the next batch, without delivering them. */
+  /** Puts notices at the front of the next batch, without delivering them. */
   addFirst(notices: readonly Notice[]): void {
     this.#waiting.unshift(...notices)
   }
@@ -48,7 +48,7 @@ export class NoticeQueue<Notice> {
     }
   }
 
-  /** Delivers the waiting notices even if a listener calls this. To keep the order, call `finishBatch` first. */
+  /** Like `deliver`, but also works from inside a listener. To keep the order, call `finishBatch` first. */
   deliverNow(): void {
     while (this.#waiting.length > 0) {
       this.#batch = this.#waiting.values()

@@ -8,14 +8,14 @@ const PERIOD_MS = 20_000
 
 /**
  * If short pauses take this share of a period, we warn about a blocked event loop. With the `lan` profile, that happens
- * if each turn of the event loop takes 100 ms or longer. The share is small, because only the part of a pause after a
- * due timer is measured.
+ * if each turn of the event loop takes 100 ms or longer. The share is small, because we see only part of each pause: we
+ * measure from the moment when a timer is due.
  */
 const BUSY_SHARE = 0.15
 
 /**
- * If short pauses take more than this share of a period, and also more than the CPU time that the process used, its own
- * work isn't the cause. We then warn about CPU throttling or synchronous I/O.
+ * If short pauses take more than this share of a period, we compare them with the CPU time of the process. If the
+ * pauses are longer, the process was waiting rather than computing, so we warn about CPU throttling or synchronous I/O.
  */
 const WAITING_SHARE = 0.04
 
