@@ -100,8 +100,8 @@ export class Vivaldi {
     const draft: Draft = { vector: vector.slice(), error, adjustment, height }
     this.#applyRtt(draft, other, rtt)
 
-    // An adjustment that's too large is clamped instead of rejected. It depends on earlier measurements, so if we
-    // rejected this one, we'd reject the next ones too.
+    // We clamp an adjustment that's too large, instead of rejecting the measurement. The adjustment depends on earlier
+    // measurements, so if we rejected this one, we'd reject the next measurements too.
     const misprediction = rtt - rawDistance(draft, other)
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
@@ -140,8 +140,8 @@ export class Vivaldi {
   }
 
   /**
-   * Returns half the average difference between measured and predicted round-trip times, with `latest` in place of the
-   * oldest difference. As in Serf, missing samples count as 0.
+   * Returns half the average of `#mispredictions`, as if `latest` had already replaced the oldest sample. As in Serf,
+   * missing samples count as 0.
    */
   #adjustmentWith(latest: number): number {
     let sum = 0
