@@ -2,9 +2,9 @@
 // lossy, or be cut, which blocks it until it's healed. latency-option.ts draws the latencies, and traffic.ts counts
 // what happened to the traffic.
 //
-// A transmission is a UDP packet or a piece of a TCP stream. The link decides whether and when it arrives at the moment
-// it's sent, so data that was sent before a cut still arrives. Streams retransmit lost data, as real TCP does, so a
-// loss or a short cut only delays them. Duplicates, reordering and the size limit don't apply to streams.
+// A transmission is a UDP packet or a piece of a TCP stream. As soon as a transmission is sent, the link decides
+// whether and when it will arrive. So a cut doesn't affect data in flight. Streams retransmit lost data, as real TCP
+// does, so a loss or a brief cut only delays them. Duplicates, reordering and the size limit don't apply to streams.
 import { checkKeys, checkObject } from '../../base/check.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
@@ -244,7 +244,7 @@ function checkFields(options: LinkOptions): void {
 }
 
 /**
- * Returns a copy of `base` in which the properties that `options` gives are replaced.
+ * Returns a copy of `base`, overridden with the values in `options`.
  * @throws OptionsError if a value is invalid
  */
 function applyOptions(options: LinkOptions, base: Link): Link {

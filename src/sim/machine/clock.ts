@@ -1,6 +1,6 @@
 // The clock of one machine. It can run faster or slower than the simulation's virtual time (drift), but never jumps or
-// goes backwards. A timer is set for a time on this clock, so we convert that to a virtual time for the schedule, and
-// convert it again whenever the clock's rate changes.
+// goes backwards. Timers are set in this clock's time, but the schedule uses virtual time. So we convert each timer's
+// due time, and convert it again whenever the clock's rate changes.
 import { OptionsError } from '../../base/errors.ts'
 import type { FaultCounters } from '../links/traffic.ts'
 import type { Schedule, Scheduled } from '../time/schedule.ts'
@@ -10,8 +10,8 @@ const SLOWEST = 0.1
 const FASTEST = 10
 
 /**
- * The two parts of the step by which `#scheduleTimer` corrects a rounding error: a fixed time, plus a share of the
- * virtual time, because floating-point errors grow with the size of the number.
+ * `#scheduleTimer` corrects a rounding error in tiny steps. Each step is a fixed time plus a fraction of the virtual
+ * time, because floating-point errors grow with the size of the number.
  */
 const ROUNDING_MS = 1e-6
 const ROUNDING_RATIO: number = 4 * Number.EPSILON

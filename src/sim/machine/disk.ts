@@ -129,7 +129,7 @@ export class SimDisk implements Storage {
     return path
   }
 
-  /** Counts an operation that `fault` has failed, and returns an error with a `code`, as Node.js would throw. */
+  /** Counts a failure caused by `fault`, and returns an error with a `code`, like the errors of Node.js. */
   #fail(fault: DiskFault, code: string, message: string): Error {
     this.effects[fault]++
     return Object.assign(new Error(`${code}: ${message}`), { code })

@@ -1,5 +1,5 @@
 // Detects an idle simulation: one in which no task runs, because nobody is advancing virtual time. A test that awaits
-// simulated code at that point would hang, so `Simulation.explainIdle` uses this to fail it with a hint.
+// simulated code at that point would hang, so `Simulation.explainIdle` fails the test with a hint instead.
 import { nodeClock } from '../../node/clock.ts'
 
 /** How often we check whether a task has run, in milliseconds of real time. */
@@ -8,7 +8,7 @@ const CHECK_EVERY_MS = 50
 const MAX_IDLE_CHECKS = 20
 
 /**
- * Calls `onIdle` once if no task of a simulation has run for about a second of real time. Returns a function that
+ * Calls `onIdle` if no task has run for about a second of real time. Calls it at most once, and returns a function that
  * cancels the call. We count checks instead of measuring the time, because the test's own process may have been
  * suspended for that second.
  * @param steps returns the number of steps so far, that is, how many tasks have run

@@ -15,8 +15,8 @@ const { setImmediate } = globalThis
 const IS_FAKE: boolean = 'clock' in setImmediate
 
 /**
- * How many turns we queue at once. An iteration of the Node.js event loop takes ten times as long as a callback: on
- * Node.js 20, a turn on its own takes 0.8 µs, and a turn in a batch 0.06 µs.
+ * How many turns we queue at once, so that they share one iteration of the Node.js event loop. An iteration takes ten
+ * times as long as a callback: on Node.js 20, a turn takes 0.8 µs on its own, and 0.06 µs in a batch.
  */
 const BATCH_TURNS = 64
 
