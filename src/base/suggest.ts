@@ -1,7 +1,7 @@
 // Builds the error for an unknown name, such as a misspelled option or event, with a "did you mean" hint.
 import { OptionsError } from './errors.ts'
 
-/** If no known name is similar, the error lists all known names, but only if there are at most this many. */
+/** If the error has no name to suggest, it lists all known names, unless there are more than this. */
 const MAX_NAMES_LISTED = 16
 
 /** A known name counts as similar to a misspelled one if they differ by at most this many letters. */
@@ -25,8 +25,8 @@ function hintFor(name: string, known: readonly string[]): string {
 }
 
 /**
- * Returns the known name that's most similar to `name`, ignoring case. If none is similar, but exactly one contains
- * `name`, returns that one.
+ * Returns the known name that's most similar to `name`, ignoring case. If no name is similar, falls back to a known
+ * name that contains `name`, provided there's exactly one.
  */
 function similarName(name: string, known: readonly string[]): string | undefined {
   const wanted = name.toLowerCase()

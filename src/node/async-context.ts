@@ -1,14 +1,15 @@
-// Keeps the async context of one call, such as a request's `AsyncLocalStorage` store, out of all other calls. A
+// Stops one call's async context, such as a request's `AsyncLocalStorage` store, from leaking into other calls. A
 // member's timer, sockets and queues serve the whole process, but Node.js gives them the context of whichever call
-// created them. An `AsyncResource` only carries a context. Unlike an `AsyncLocalStorage`, it doesn't slow down
-// promises.
+// created them. We switch contexts with an `AsyncResource`, which doesn't slow down promises as an `AsyncLocalStorage`
+// does.
 import { AsyncResource } from 'node:async_hooks'
 
 const contextAtImport = new AsyncResource('rollcall')
 
 /**
- * Runs `task` in the async context in which rollcall was imported, which is normally empty. Each task gets its own
- * `AsyncResource`, because before Node.js 24, a task that calls `enterWith` would change a shared one for good.
+ * Runs `task` in the async context that was active when rollcall was imported. That context is normally empty. Each
+ * task gets its own `AsyncResource`: before Node.js 24, a call to `enterWith` would permanently change a shared
+ * resource.
  */
 export function detached<Result>(task: () => Result): Result {
   return contextAtImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))

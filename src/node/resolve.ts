@@ -1,6 +1,6 @@
 // Resolves hostnames with the system's resolver. Its lookups can't be cancelled, and they keep the process alive until
-// they finish. We use it anyway, because the cancellable `dns.Resolver` doesn't read /etc/hosts. We cache nothing,
-// because the addresses of seeds can change, and we leave the timeout to the caller.
+// they finish. `dns.Resolver` can cancel lookups, but we don't use it, because it doesn't read /etc/hosts. We cache
+// nothing, because the addresses of seeds can change. The caller is responsible for the timeout.
 //
 // Node.js runs only two such lookups at a time per process. We take just one of those two slots: our lookups run one
 // after another, in a queue that every `Membership` shares. So if ours hangs, the application still has the other slot.

@@ -25,8 +25,8 @@ export function addressOf(host: string | undefined, port: number | undefined): A
 }
 
 /**
- * Returns the host to pass to Node.js to send a packet to `to`. Returns `undefined` if a UDP socket that is bound to
- * `local` can't send to the address family of `to`.
+ * Returns the host string that Node.js needs to send a packet to `to`. `local` is the IP address of our UDP socket.
+ * Returns `undefined` if that socket can't send to the address family of `to`.
  */
 export function sendableHost(local: Uint8Array, to: Address): string | undefined {
   if (local.length === 4) return isIpv4(to.ip) ? to.host : undefined

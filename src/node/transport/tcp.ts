@@ -15,9 +15,9 @@ import { TcpStream } from './stream.ts'
  */
 const MAX_ACCEPTED = 1024
 /**
- * The length of the accept queue, in which new connections wait for this process. Many members connect at once in a
- * join burst, and a blocked process with a full queue looks like a failed machine. So we ask for the most that Linux
- * allows by default.
+ * The length of the accept queue, where new connections wait until we accept them. When many members join at once, the
+ * queue can fill up. If our event loop is blocked and the queue is full, peers think that this machine has failed. So
+ * we ask for the most that Linux allows by default.
  */
 const BACKLOG = 4096
 
@@ -59,7 +59,7 @@ export function listenTcp(local: Address, maxAccepted: number = MAX_ACCEPTED): P
 export class TcpListener {
   readonly port: number
   readonly #server: net.Server
-  /** `undefined` before `start()` and after `close()`, when we discard incoming connections. */
+  /** `undefined` before `start()` and after `close()`. Without handlers, we discard incoming connections. */
   #handlers: ListenerHandlers | undefined
   #closed: Promise<void> | undefined
 
