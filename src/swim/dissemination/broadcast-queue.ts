@@ -49,7 +49,7 @@ interface Broadcast extends Rank {
 
 export class BroadcastQueue {
   /**
-   * How many bytes of packet space this queue has saved up, to use even if other queues could fill the packet.
+   * How many bytes of packet space this queue has saved up. It may use them even if other queues could fill the packet.
    * `takeBroadcasts` in gossip.ts keeps this account.
    */
   credit = 0
@@ -88,8 +88,8 @@ export class BroadcastQueue {
 
   /**
    * Queues a broadcast. The caller must not change `bytes` afterwards.
-   * Differs (D-59): memberlist also queues messages that are too long for a packet. Such a message stays in the queue
-   * forever.
+   * Differs (D-59): we queue only messages that fit into a packet. memberlist queues longer ones too, and they stay in
+   * the queue forever.
    */
   push(bytes: Uint8Array, { about, done, urgent = false, transmits = 0 }: BroadcastOptions = {}): void {
     assert(bytes.length <= this.#maxBytes, 'a broadcast fits into a packet')
@@ -150,7 +150,7 @@ export class BroadcastQueue {
     return drawn.sort((one, other) => other.id - one.id).map(({ bytes }) => bytes)
   }
 
-  /** Takes the `done` callbacks of the broadcasts that have left the queue since the last call, in that order. */
+  /** Takes the `done` callbacks of the broadcasts that have left the queue since the last call, earliest first. */
   takeFinished(): readonly Done[] {
     return this.#finished.splice(0)
   }
@@ -197,7 +197,7 @@ function compare(one: Rank, other: Rank): number {
 /**
  * Returns how often a broadcast is transmitted: λ log n (SWIM §4.1), with `mult` as λ, and rounded as in memberlist.
  * With fewer than ten members, there's at least one transmission for each peer.
- * Differs (D-92): in such a small cluster, memberlist transmits a broadcast less often, and some members miss it.
+ * Differs (D-92): memberlist has no such minimum, so in a small cluster some members miss a broadcast.
  * @param members the size of the member list, with members in every state
  */
 export function retransmitLimit(mult: number, members: number): number {

@@ -8,8 +8,8 @@ import { isRecentlyLost, nextSeqNo } from '../state.ts'
 import type { DetectorState } from './state.ts'
 
 /**
- * Moves on to the next alive or suspect peer in the round, and returns that peer. On the way, pings a recently lost
- * member (see `isRecentlyLost`), and between two rounds, reaps dead and left members.
+ * Moves on to the next alive or suspect peer in the round, and returns that peer. On the way, it pings one member that
+ * has recently died or left (see `isRecentlyLost`). Between two rounds, it reaps dead and left members.
  */
 export function advanceRound(state: DetectorState): MemberRecord | undefined {
   let firstLost: MemberRecord | undefined
@@ -21,16 +21,16 @@ export function advanceRound(state: DetectorState): MemberRecord | undefined {
     (member) => releaseIfExpired(state, member),
   )
 
-  // If we've just skipped recently lost members, we ping the first of them, without waiting for an ack. That way, the
-  // cluster as a whole pings each lost member about once in two probe intervals.
+  // If we've just skipped members that recently died or left, we ping the first of them, without waiting for an ack.
+  // That way, the cluster as a whole pings each such member about once in two probe intervals.
   if (firstLost !== undefined) pingSuspect(state, firstLost, nextSeqNo(state))
 
   return target
 }
 
 /**
- * Lets go of a peer that has been dead or left for longer than `gossipToTheDeadMs`. Returns true for such a peer, so
- * that the member list reaps it.
+ * Returns true if a peer has been dead or left for longer than `gossipToTheDeadMs`, so that the member list reaps it.
+ * Also removes such a peer from `sync.tcpOnly`.
  */
 function releaseIfExpired({ self, options, sync, now }: DetectorState, member: MemberRecord): boolean {
   if (member === self || isPresent(member)) return false
@@ -50,12 +50,12 @@ export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefi
 
   // With random targets alone, one failure in a hundred goes unnoticed for more than four probe intervals. So every
   // other probe goes to our successor on a ring of all members, and each member is normally probed every two intervals.
-  // Differs (D-105).
+  // Differs (D-105): memberlist probes only in round-robin order.
   state.isSuccessorDue = !state.isSuccessorDue
   if (state.isSuccessorDue) return members.successorOf(self)
 
-  // A suspect is overdue if it's still unconfirmed after the shortest suspicion timeout. Either we've missed its
-  // refutation, and the probe fetches that, or the probe fails and confirms the suspicion.
+  // A suspect is overdue if it's still unconfirmed after the shortest suspicion timeout. We probe such a suspect now.
+  // If we've missed its refutation, the probe fetches it. If the probe fails, that confirms the suspicion.
   // Differs (D-21): memberlist waits for the suspect's turn, which can take minutes in a large cluster.
   if (members.suspectCount === 0) return undefined
   const isOverdue = ({ suspicion }: MemberRecord) => suspicion !== undefined && suspicion.ageMs(now) > suspicion.minMs

@@ -1,7 +1,7 @@
 // Local health awareness (Lifeguard §IV-A). The health score shows whether this member itself has a problem. The score
 // rises after a failed probe with missing nacks, after a local pause, after a late ack, and when this member has to
 // refute. It falls with each successful probe. The higher the score, the more time this member gives others to ack.
-// Differs (D-19): memberlist ignores that an ack was late, and never extends the probe timeout.
+// Differs (D-19): we count late acks, and stretch the probe timeout by the score. memberlist does neither.
 
 /** The health score: 0 is healthy, `maxMultiplier - 1` is the worst. */
 export class Awareness {
