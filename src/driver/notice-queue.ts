@@ -1,8 +1,8 @@
 // Delivers the driver's notices one at a time, in order.
 //
 // A listener can call the driver, and so cause new notices while older ones are still waiting. To keep the order, the
-// queue works in batches. A batch takes all waiting notices, and later ones wait for the next batch. If a listener
-// needs them delivered immediately, it calls `Driver.flushEvents`. See the example there.
+// queue works in batches. A batch takes all waiting notices, and later ones wait for the next batch. A listener can
+// call `Driver.flushEvents` to have all notices delivered immediately. See the example there.
 
 interface NoticeQueueSetup<Notice> {
   /** Passes one notice to the listeners, which can call any method of the queue before this returns. */
@@ -15,8 +15,8 @@ export class NoticeQueue<Notice> {
   readonly #setup: NoticeQueueSetup<Notice>
   #waiting: Notice[] = []
   /**
-   * The rest of the batch that's being delivered. It's an iterator, so that if a listener calls `finishBatch`, the
-   * inner loop continues where the outer loop is, and no notice is delivered twice.
+   * The rest of the batch that's being delivered. If a listener calls `finishBatch`, two nested loops read this batch.
+   * They share this iterator, so no notice is delivered twice.
    */
   #batch: Iterable<Notice> = []
   #isDelivering = false
@@ -36,7 +36,7 @@ export class NoticeQueue<Notice> {
     this.#waiting.unshift(...notices)
   }
 
-  /** Delivers the waiting notices. A nested call from a listener does nothing, because the outer call gets to them. */
+  /** Delivers the waiting notices. If a listener calls this, it does nothing: the outer call will deliver them. */
   deliver(): void {
     if (this.#isDelivering) return
 

@@ -14,8 +14,9 @@ const PERIOD_MS = 20_000
 const BUSY_SHARE = 0.15
 
 /**
- * If short pauses take more than this share of a period, we compare them with the CPU time of the process. If the
- * pauses are longer, the process was waiting rather than computing, so we warn about CPU throttling or synchronous I/O.
+ * If short pauses take more than this share of a period, we compare their total with the CPU time that the process used
+ * in that period. If the total is larger, the process was waiting rather than computing, so we warn about CPU
+ * throttling or synchronous I/O.
  */
 const WAITING_SHARE = 0.04
 
@@ -32,8 +33,8 @@ export class OverloadCheck {
   #period: Period = { startedAt: Number.NEGATIVE_INFINITY, cpuMsAtStart: 0, totalPauseMs: 0, longestPauseMs: 0 }
 
   /**
-   * Counts a local pause. If it ends a period that had many short pauses, returns the text of a warning.
-   * @param cpuMs the CPU time that this process has used since its start. The default assumes that it uses a whole core
+   * Counts a local pause. Returns the text of a warning if this pause ends a period that had many short pauses.
+   * @param cpuMs the CPU time that this process has used since its start. The default assumes a fully used core
    */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {
     if (lengthMs > BUSY_MS) return undefined

@@ -8,8 +8,8 @@ const contextAtImport = new AsyncResource('rollcall')
 
 /**
  * Runs `task` in the async context that was active when rollcall was imported. That context is normally empty. Each
- * task gets its own `AsyncResource`: before Node.js 24, a call to `enterWith` would permanently change a shared
- * resource.
+ * task gets its own `AsyncResource`. If tasks shared one, a call to `AsyncLocalStorage.enterWith` would change it
+ * permanently on Node.js versions before 24.
  */
 export function detached<Result>(task: () => Result): Result {
   return contextAtImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))

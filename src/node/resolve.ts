@@ -2,8 +2,8 @@
 // they finish. `dns.Resolver` can cancel lookups, but we don't use it, because it doesn't read /etc/hosts. We cache
 // nothing, because the addresses of seeds can change. The caller is responsible for the timeout.
 //
-// Node.js runs only two such lookups at a time per process. We take just one of those two slots: our lookups run one
-// after another, in a queue that every `Membership` shares. So if ours hangs, the application still has the other slot.
+// Node.js runs only two system lookups at a time per process. We take just one of those two slots: our lookups run one
+// after another, in a queue that every `Membership` shares. So if our lookup hangs, the application still has a slot.
 import { lookup } from 'node:dns/promises'
 import { untilAborted } from '../base/abort.ts'
 import { TransportError } from '../base/errors.ts'

@@ -16,8 +16,8 @@ import { TcpStream } from './stream.ts'
 const MAX_ACCEPTED = 1024
 /**
  * The length of the accept queue, where new connections wait until we accept them. When many members join at once, the
- * queue can fill up. If our event loop is blocked and the queue is full, peers think that this machine has failed. So
- * we ask for the most that Linux allows by default.
+ * queue can fill up. If our event loop is blocked and the queue is full, peers can't connect, and think that this
+ * machine has failed. So we ask for the longest queue that Linux allows by default.
  */
 const BACKLOG = 4096
 
