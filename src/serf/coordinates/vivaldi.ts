@@ -198,7 +198,7 @@ interface Draft extends Coordinate {
   height: number
 }
 
-/** Returns the median, or the larger of two samples. */
+/** Returns the median. If there are two middle samples, returns the larger one. */
 function medianOf(samples: readonly number[]): number {
   return samples.toSorted((one, other) => one - other)[Math.floor(samples.length / 2)] as number
 }
