@@ -79,7 +79,7 @@ const LOOPBACK_MS = 0.02
 
 type Link = Required<LinkOptions>
 
-/** A value for some of the links, by the name of the sending machine and then of the receiving machine. */
+/** Maps links to values. The outer key is the sending machine's name, and the inner key is the receiving machine's. */
 type ByLink<Value> = Map<string, Map<string, Value>>
 
 /** The defaults of `LinkOptions`: a fast local network with no faults. */

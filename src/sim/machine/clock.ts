@@ -99,8 +99,8 @@ export class HostClock {
     const { now } = this.#schedule
     let virtualAt = this.#baseVirtualTime + (timer.at - this.#baseClockTime) / this.#ratio
 
-    // Rounding can make `virtualAt` slightly too early, and the timer would fire before the clock shows its time. So we
-    // move `virtualAt` forward in tiny steps until the timer is due.
+    // Rounding can make `virtualAt` slightly too early, so that the timer would fire before this clock reaches
+    // `timer.at`. We correct that by moving `virtualAt` forward in tiny steps.
     while (virtualAt >= now && this.#clockTimeAt(virtualAt) < timer.at) {
       virtualAt += ROUNDING_MS + virtualAt * ROUNDING_RATIO
     }

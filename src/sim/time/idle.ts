@@ -9,8 +9,8 @@ const MAX_IDLE_CHECKS = 20
 
 /**
  * Calls `onIdle` if no task has run for about a second of real time. Calls it at most once, and returns a function that
- * cancels the call. We count checks instead of measuring the time, because the test's own process may have been
- * suspended for that second.
+ * cancels the call. We count checks instead of measuring the time, so that a test doesn't look idle just because its
+ * own process was suspended for a second.
  * @param steps returns the number of steps so far, that is, how many tasks have run
  */
 export function whenIdle(steps: () => number, onIdle: () => void): () => void {

@@ -15,8 +15,9 @@ const { setImmediate } = globalThis
 const IS_FAKE: boolean = 'clock' in setImmediate
 
 /**
- * How many turns we queue at once, so that they share one iteration of the Node.js event loop. An iteration takes ten
- * times as long as a callback: on Node.js 20, a turn takes 0.8 µs on its own, and 0.06 µs in a batch.
+ * How many turns we queue at once, so that they share one iteration of the Node.js event loop. That's faster, because
+ * an iteration costs ten times as much as a callback. On Node.js 20, a turn takes 0.8 µs on its own, and 0.06 µs in a
+ * batch.
  */
 const BATCH_TURNS = 64
 
