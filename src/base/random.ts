@@ -1,7 +1,7 @@
 // The random number generator of simulations and tests: xoshiro128** (Blackman and Vigna, "Scrambled Linear
-// Pseudorandom Number Generators", 2018). SplitMix32 derives its state from the seed, so that similar seeds give
-// unrelated numbers. An observer can predict these numbers, so a real member gets its random numbers from its host
-// instead (membership/start/host-random.ts).
+// Pseudorandom Number Generators", 2018). We turn the seed into the initial state with SplitMix32, so that similar
+// seeds give unrelated numbers. An observer can predict these numbers, so a real member gets its random numbers from
+// its `Host` instead (membership/start/host-random.ts).
 
 /** A seeded pseudorandom number generator: the same seed gives the same sequence. Not cryptographically secure. */
 export class Random {

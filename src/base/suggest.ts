@@ -1,7 +1,7 @@
 // Builds the error for an unknown name, such as a misspelled option or event, with a "did you mean" hint.
 import { OptionsError } from './errors.ts'
 
-/** If the error has no name to suggest, it lists all known names, unless there are more than this. */
+/** The most known names that an error lists when it has no suggestion. If there are more, it lists none. */
 const MAX_NAMES_LISTED = 16
 
 /** A known name counts as similar to a misspelled one if they differ by at most this many letters. */

@@ -5,13 +5,14 @@ import { printable } from './text.ts'
 type Trace = (format: string, ...values: unknown[]) => void
 
 /**
- * Returns a function that writes lines for `rollcall:<topic>`, or does nothing if the topic is off. Its format string
- * takes `%s`, `%d` and `%o`, as in the package `debug`.
+ * Returns a function that writes debug lines for `rollcall:<topic>`. If the topic is off, that function does nothing.
+ * Its format string takes `%s`, `%d` and `%o`, as in the package `debug`.
  */
 export function tracer(topic: string): Trace {
   const name = `rollcall:${topic}`
 
-  // Calling `createDebug` opens stderr, which merely importing rollcall shouldn't do. So skip it if the topic is off.
+  // `createDebug` opens stderr, and merely importing rollcall shouldn't do that. So we only call `createDebug` if the
+  // topic is on.
   if (!createDebug.enabled(name)) return () => {}
 
   const debug = createDebug(name)
