@@ -1,10 +1,11 @@
 // Limits how much memory other members' messages can take up in this process. Backpressure enforces the limits.
 //
 // A message is *held* from when it's decoded until its response is queued. Held bytes are an estimate of what that
-// costs: the size of the message, plus `CALL_BYTES`, plus `VALUE_BYTES` for each value in it. A broadcast whose handler
-// outlasts the timeout gets "still running" as its response, and a `send` gets an error, so neither is held after that.
+// costs: the size of the message, plus `CALL_BYTES`, plus `VALUE_BYTES` for each value in it. If a handler outlasts the
+// timeout, we respond without its result: with "still running" for a broadcast, and with an error for a `send`. The
+// message is then no longer held.
 //
-// In the order in which a message meets the limits:
+// A message meets the limits in this order:
 //
 //   what                        of               limit                     beyond the limit
 //   connections                 all senders      MAX_CONNECTIONS           an old connection is closed
@@ -22,9 +23,10 @@
 // `pauseOrResumeReading` (`hold` and `release` do). After reading from a connection, or queueing or delaying a
 // response, call `limitBuffers`.
 //
-// While we don't read a connection, TCP makes the sender wait. Its `send` rejects once too many of its messages have no
-// response (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward that limit. But
-// they still get an error response while the messages from other members exceed `MAX_TOTAL_HELD_BYTES`.
+// While we don't read a connection, TCP makes the sender wait. Once too many of the sender's messages have no response,
+// its `send` rejects (`MAX_SENT_BYTES` in outgoing-messages.ts). A member's messages to itself count only toward
+// `MAX_SENT_BYTES`. But they still get an error response while the messages from other members exceed
+// `MAX_TOTAL_HELD_BYTES`.
 
 const MIB = 1_048_576
 
