@@ -48,8 +48,9 @@ export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefi
   const { members, options, self, now } = state
   if (!options.targetedProbes) return undefined
 
-  // With random targets alone, one failure in a hundred goes unnoticed for more than four probe intervals. So every
-  // other probe goes to our successor on a ring of all members, and each member is normally probed every two intervals.
+  // With random targets alone, one failure in a hundred goes unnoticed for more than four probe intervals. So all
+  // members form a ring, and every other probe goes to our successor on that ring. Each member is then normally probed
+  // every two intervals, by its predecessor.
   // Differs (D-105): memberlist probes only in round-robin order.
   state.isSuccessorDue = !state.isSuccessorDue
   if (state.isSuccessorDue) return members.successorOf(self)
