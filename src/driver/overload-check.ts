@@ -3,13 +3,16 @@
 // count here, because each of them causes a warning of its own (swim/swim.ts).
 import { BUSY_MS } from '../swim/swim.ts'
 
-/** We add up short pauses for this long. The next short pause then makes us check the total and start a new period. */
+/**
+ * We add up short pauses over a period of this length. The first short pause after that time ends the period: we check
+ * the total and start a new period.
+ */
 const PERIOD_MS = 20_000
 
 /**
  * If short pauses take this share of a period, we warn about a blocked event loop. With the `lan` profile, that happens
- * if each turn of the event loop takes 100 ms or longer. The share is small, because we see only part of each pause: we
- * measure from the moment when a timer is due.
+ * if each turn of the event loop takes 100 ms or longer. The share is small, because we miss the start of each pause:
+ * we only measure from the moment when a timer is due.
  */
 const BUSY_SHARE = 0.15
 
