@@ -100,8 +100,8 @@ export class Vivaldi {
     const draft: Draft = { vector: vector.slice(), error, adjustment, height }
     this.#applyRtt(draft, other, rtt)
 
-    // We clamp an adjustment that's too large, instead of rejecting the measurement. The adjustment depends on earlier
-    // measurements, so if we rejected this one, we'd reject the next measurements too.
+    // We clamp an adjustment that's too large, instead of rejecting the measurement. The adjustment depends on the
+    // stored measurements. A rejection would leave those unchanged, so we'd reject the next measurements too.
     const misprediction = rtt - rawDistance(draft, other)
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
