@@ -10,8 +10,8 @@ const SLOWEST = 0.1
 const FASTEST = 10
 
 /**
- * `#scheduleTimer` corrects a rounding error in tiny steps. Each step is a fixed time plus a fraction of the virtual
- * time, because floating-point errors grow with the size of the number.
+ * Rounding can make a timer's virtual time slightly too early, so `#scheduleTimer` moves that time forward in tiny
+ * steps. Each step is `ROUNDING_MS` plus a fraction of that time, because larger numbers have larger rounding errors.
  */
 const ROUNDING_MS = 1e-6
 const ROUNDING_RATIO: number = 4 * Number.EPSILON
@@ -37,8 +37,8 @@ export class HostClock {
   readonly #schedule: Schedule
   readonly #counters: readonly FaultCounters[]
   /**
-   * The pending timers, in the order in which they were set. An array instead of a `Set`, because a `Set` is
-   * reallocated repeatedly when entries come and go.
+   * The pending timers, in the order in which they were set. We use an array, because a `Set` is reallocated repeatedly
+   * when entries come and go.
    */
   readonly #timers: Timer[] = []
   #ratio = 1
