@@ -106,8 +106,8 @@ export class Vivaldi {
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
 
-    // If the other coordinate is very close to ours, our height can jump out of range, because `#move` divides the
-    // change in height by the distance between the two.
+    // The new coordinate can be out of range. `#move` divides the change in height by the distance to the other
+    // coordinate, so a tiny distance can make our height huge.
     const isFiniteDraft = hasOnlyFiniteNumbers(draft)
     if (isFiniteDraft && !isInRange(draft)) return `it would move this member more than ${MAX_DISTANCE} s away`
 

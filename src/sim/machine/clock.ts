@@ -10,8 +10,9 @@ const SLOWEST = 0.1
 const FASTEST = 10
 
 /**
- * Rounding can make a timer's virtual time slightly too early, so `#scheduleTimer` moves that time forward in tiny
- * steps. Each step is `ROUNDING_MS` plus a fraction of that time, because larger numbers have larger rounding errors.
+ * `#scheduleTimer` converts a timer's due time to virtual time. Rounding can make the result slightly too early, so the
+ * method increases the result in tiny steps. Each step adds `ROUNDING_MS + result * ROUNDING_RATIO`. The second term is
+ * there because larger numbers have larger rounding errors.
  */
 const ROUNDING_MS = 1e-6
 const ROUNDING_RATIO: number = 4 * Number.EPSILON

@@ -29,8 +29,8 @@ export function advanceRound(state: DetectorState): MemberRecord | undefined {
 }
 
 /**
- * Returns true if a peer has been dead or left for longer than `gossipToTheDeadMs`, so that the member list reaps it.
- * Also removes such a peer from `sync.tcpOnly`.
+ * Returns true if the member list should remove this peer, because the peer died or left more than `gossipToTheDeadMs`
+ * ago. In that case, also removes the peer from `sync.tcpOnly`.
  */
 function releaseIfExpired({ self, options, sync, now }: DetectorState, member: MemberRecord): boolean {
   if (member === self || isPresent(member)) return false
