@@ -10,9 +10,9 @@ import { BUSY_MS } from '../swim/swim.ts'
 const PERIOD_MS = 20_000
 
 /**
- * If short pauses take this share of a period, we warn about a blocked event loop. With the `lan` profile, that happens
- * if each turn of the event loop takes 100 ms or longer. The share is small, because we miss the start of each pause:
- * we only measure from the moment when a timer is due.
+ * If short pauses add up to this share of a period, we warn about a blocked event loop. With the `lan` profile, that
+ * happens if each turn of the event loop takes 100 ms or longer. The share is small because we measure less than the
+ * real total: we only count a pause from the moment when a timer is due, not from its start.
  */
 const BUSY_SHARE = 0.15
 

@@ -11,7 +11,10 @@ import type { StartedMember } from '../start/start.ts'
  */
 export type JoinContext = Pick<Context, 'options' | 'host' | 'driver' | 'random' | 'log' | 'isRunning'> & StartedMember
 
-/** Copies only what never changes. `isRunning` is a function, so it reads the current status on each call. */
+/**
+ * Copies fields of `context` and `member` into one object. The copies can't become stale, because these fields never
+ * change. The member's status does change, but `isRunning` is a function that reads it on each call.
+ */
 export function createJoinContext(context: Context, member: StartedMember): JoinContext {
   const { options, host, driver, random, log, isRunning } = context
   const { serf, bound, defaultPorts, knownPeers } = member
