@@ -55,8 +55,9 @@ export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefi
   state.isSuccessorDue = !state.isSuccessorDue
   if (state.isSuccessorDue) return members.successorOf(self)
 
-  // A suspect is overdue if it's still unconfirmed after the shortest suspicion timeout. We probe such a suspect now.
-  // If we've missed its refutation, the probe fetches it. If the probe fails, that confirms the suspicion.
+  // If a suspicion has outlasted the shortest suspicion timeout, we call the suspect overdue, and probe it now. The
+  // suspect may have refuted without our hearing of it, and then the probe brings us the refutation. If the probe fails
+  // instead, that confirms the suspicion.
   // Differs (D-21): memberlist waits for the suspect's turn, which can take minutes in a large cluster.
   if (members.suspectCount === 0) return undefined
   const isOverdue = ({ suspicion }: MemberRecord) => suspicion !== undefined && suspicion.ageMs(now) > suspicion.minMs
