@@ -21,7 +21,10 @@ const IS_FAKE: boolean = 'clock' in setImmediate
  */
 const BATCH_TURNS = 64
 
-/** Calls `turn` once per real turn, and resolves when it returns false. If `turn` throws, rejects with that error. */
+/**
+ * Calls `turn` repeatedly, each time in its own `setImmediate` callback, and resolves once `turn` returns false. If
+ * `turn` throws, rejects with that error.
+ */
 export function takeTurns(turn: () => boolean): Promise<void> {
   if (IS_FAKE) {
     const hint = "install fake timers after importing it, or don't fake setImmediate"
