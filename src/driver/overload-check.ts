@@ -32,7 +32,10 @@ interface Period {
 }
 
 export class OverloadCheck {
-  /** The initial period is infinitely long, so the first short pause ends it without a warning. */
+  /**
+   * The period in which we're adding up short pauses. The initial value is a placeholder that started infinitely long
+   * ago. So the first short pause ends it, without a warning, and starts the first real period.
+   */
   #period: Period = { startedAt: Number.NEGATIVE_INFINITY, cpuMsAtStart: 0, totalPauseMs: 0, longestPauseMs: 0 }
 
   /**

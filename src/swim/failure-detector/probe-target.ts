@@ -21,8 +21,9 @@ export function advanceRound(state: DetectorState): MemberRecord | undefined {
     (member) => releaseIfExpired(state, member),
   )
 
-  // If we've just skipped members that recently died or left, we ping the first of them, without waiting for an ack.
-  // That way, the cluster as a whole pings each such member about once in two probe intervals.
+  // While looking for a target, we may have skipped members that recently died or left. We ping the first of them,
+  // without waiting for an ack. All members do this, so each such member gets about one ping in two probe intervals
+  // from the cluster as a whole.
   if (firstLost !== undefined) pingSuspect(state, firstLost, nextSeqNo(state))
 
   return target
@@ -41,8 +42,9 @@ function releaseIfExpired({ self, options, sync, now }: DetectorState, member: M
 }
 
 /**
- * Picks a member to probe out of turn, or returns `undefined` to go on with the round. Call this once for each probe,
- * because it alternates between this member's successor and an overdue suspect.
+ * Picks a member to probe ahead of the round-robin order, or returns `undefined` to follow that order. Calls alternate
+ * between picking this member's successor and looking for an overdue suspect (both are explained below). So call this
+ * exactly once for each probe.
  */
 export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefined {
   const { members, options, self, now } = state
