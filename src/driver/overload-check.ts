@@ -39,7 +39,9 @@ export class OverloadCheck {
   #period: Period = { startedAt: Number.NEGATIVE_INFINITY, cpuMsAtStart: 0, totalPauseMs: 0, longestPauseMs: 0 }
 
   /**
-   * Counts a local pause. Returns the text of a warning if this pause ends a period that had many short pauses.
+   * Counts a local pause, unless it's longer than `BUSY_MS`. We add up these short pauses over periods of at least
+   * `PERIOD_MS`. The first short pause after that time ends the period. If the period's pauses add up to too much,
+   * returns the text of a warning.
    * @param cpuMs the CPU time that this process has used since its start. The default assumes a fully used core
    */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {

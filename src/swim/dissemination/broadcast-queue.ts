@@ -27,7 +27,7 @@ export interface BroadcastOptions {
    * before the process exits.
    */
   readonly urgent?: boolean
-  /** How many transmissions are counted in advance, so that the broadcast is sent less often. Default 0. */
+  /** The broadcast starts as if it had already been sent this many times, so it leaves the queue sooner. Default 0. */
   readonly transmits?: number | undefined
 }
 
