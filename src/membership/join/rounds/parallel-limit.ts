@@ -23,7 +23,10 @@ export interface Contact {
 export class ParallelLimit {
   readonly #driver: Pick<Driver, 'after'>
   #slotCount = INITIAL_SLOTS
-  /** The contacts that hold a slot, each with the function that cancels its next check. */
+  /**
+   * The contacts that hold a slot. For each, a timer checks after `SLOW_MS` whether it may keep the slot (`#holdSlot`).
+   * The value is the function that cancels that timer.
+   */
   readonly #slotHolders = new Map<Contact, () => void>()
   /** One function for each contact that waits for a slot. Calling it starts the contact. */
   readonly #queue: (() => void)[] = []
