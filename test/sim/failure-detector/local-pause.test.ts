@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
 const PAUSED = 'm-3'
 const PAUSES_MS = [2_000, 5_000, 20_000, 30_000]
@@ -52,9 +52,10 @@ describe('a member that is paused during a probe', () => {
     [20, 1],
   ] as const) {
     for (const pauseMs of PAUSES_MS) {
-      const name = `for ${pauseMs / 1_000} s in a cluster of ${members} suspects no member afterwards, and all agree again`
-      it(name, async () => {
-        await forEachSeed({ file: import.meta.url, test: name }, seeds, {}, async (cluster) => {
+      itForEachSeed(
+        `for ${pauseMs / 1_000} s in a cluster of ${members} suspects no member afterwards, and all agree again`,
+        { file: import.meta.url, seeds },
+        async (cluster) => {
           await startIdle(cluster, members)
           await untilPing(cluster)
           const { now } = cluster
@@ -68,16 +69,17 @@ describe('a member that is paused during a probe', () => {
           assert.deepEqual(falseReports(cluster, now), [])
           assert.equal(cluster.member(PAUSED).stats().warnings['local-pause'], 1)
           assert.equal(cluster.member(PAUSED).stats().health, 0, 'its health score has recovered')
-        })
-      })
+        },
+      )
     }
   }
 })
 
 describe('a member that is paused while others are suspect or dead', () => {
-  const name = 'does not declare a member dead that has refuted during the pause'
-  it(name, async () => {
-    await forEachSeed({ file: import.meta.url, test: name }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'does not declare a member dead that has refuted during the pause',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await startIdle(cluster, 5)
       cluster.pause('m-5')
       const isSuspect = (): boolean => cluster.member(PAUSED).member('m-5')?.state === 'suspect'
@@ -90,12 +92,13 @@ describe('a member that is paused while others are suspect or dead', () => {
       await cluster.run(20_000)
       await cluster.settle({ withinMs: 60_000 })
       assert.deepEqual(falseReports(cluster, now), [])
-    })
-  })
+    },
+  )
 
-  const dead = 'detects the members that crashed during the pause, and suspects no others'
-  it(dead, async () => {
-    await forEachSeed({ file: import.meta.url, test: dead }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'detects the members that crashed during the pause, and suspects no others',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await startIdle(cluster, 5)
       await untilPing(cluster)
       cluster.pause(PAUSED)
@@ -107,14 +110,15 @@ describe('a member that is paused while others are suspect or dead', () => {
       await cluster.settle({ withinMs: 60_000 })
       const wrong = falseReports(cluster, 0).filter((report) => !report.endsWith(' m-5'))
       assert.deepEqual(wrong, [])
-    })
-  })
+    },
+  )
 })
 
 describe('setTags() while all members are paused, as on a suspended machine', () => {
-  const name = 'succeeds afterwards, because the pause does not count towards the timeout'
-  it(name, async () => {
-    await forEachSeed({ file: import.meta.url, test: name }, 3, {}, async (cluster) => {
+  itForEachSeed(
+    'succeeds afterwards, because the pause does not count towards the timeout',
+    { file: import.meta.url, seeds: 3 },
+    async (cluster) => {
       await startIdle(cluster, 5)
       const names = Array.from({ length: 5 }, (_, at) => `m-${at + 1}`)
       const changed = cluster.member(PAUSED).setTags({ role: 'log' })
@@ -122,8 +126,8 @@ describe('setTags() while all members are paused, as on a suspended machine', ()
       await cluster.run(5_500) // the timeout is 5 s
       for (const member of names) cluster.resume(member)
       await cluster.simulation.finish(changed)
-    })
-  })
+    },
+  )
 })
 
 describe('a user event that a member sends right after a pause', () => {
@@ -150,9 +154,10 @@ describe('a user event that a member sends right after a pause', () => {
 })
 
 describe('a member that is paused again and again', () => {
-  const name = 'suspects no member, even if the pauses follow each other at once'
-  it(name, async () => {
-    await forEachSeed({ file: import.meta.url, test: name }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'suspects no member, even if the pauses follow each other at once',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await startIdle(cluster, 5)
       const { now } = cluster
       const random = cluster.simulation.random('pauses')
@@ -166,6 +171,6 @@ describe('a member that is paused again and again', () => {
       await cluster.run(20_000)
       await cluster.settle({ withinMs: 60_000 })
       assert.deepEqual(falseReports(cluster, now), [])
-    })
-  })
+    },
+  )
 })

@@ -2,11 +2,11 @@
 // no push/pulls. If it suspects the same member again, that member sends it the refutation directly, and is not
 // declared dead.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { INCARNATION_CEILING, MAX_INCARNATION } from '../../../src/swim/validation.ts'
 import { Attacker, addressOf } from '../support/attacker.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
 const SUSPECT = 'm-2'
 const OBSERVER = 'm-3'
@@ -44,10 +44,10 @@ describe('a refutation that one member has missed', () => {
     ['with all rules against false deaths', {}],
     ['without the other rules against false deaths', alone],
   ] as const) {
-    const test = `is sent again to the member that suspects, ${kind}`
-    it(test, async () => {
-      const options = { internal: { pushPullIntervalMs: 0, ...more } }
-      await forEachSeed({ file: import.meta.url, test }, 5, { options }, async (cluster) => {
+    itForEachSeed(
+      `is sent again to the member that suspects, ${kind}`,
+      { file: import.meta.url, seeds: 5, options: { internal: { pushPullIntervalMs: 0, ...more } } },
+      async (cluster) => {
         await missRefutation(cluster)
         await cluster.until(() => stateAt(cluster, OBSERVER) === 'alive', {
           withinMs: SUSPICION_MS,
@@ -57,16 +57,17 @@ describe('a refutation that one member has missed', () => {
         await cluster.run(60_000)
         assert.deepEqual(declaredDeadBy(cluster), [])
         assert.equal(cluster.member(SUSPECT).local.incarnation, incarnation, 'there was no other refutation')
-      })
-    })
+      },
+    )
   }
 })
 
 describe('a forged alive message with the highest incarnations', () => {
   for (const incarnation of [INCARNATION_CEILING - 1, INCARNATION_CEILING, MAX_INCARNATION]) {
-    const test = `doesn't exclude a member for ever: ${incarnation}`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test, checked: 0 }, 1, {}, async (cluster) => {
+    itForEachSeed(
+      `doesn't exclude a member for ever: ${incarnation}`,
+      { file: import.meta.url, seeds: 1, checked: 0 },
+      async (cluster) => {
         await cluster.start(4)
         await cluster.settle()
         const attacker = await Attacker.start(cluster)
@@ -84,7 +85,7 @@ describe('a forged alive message with the highest incarnations', () => {
           const { state, tags } = cluster.member(name).member(SUSPECT) ?? {}
           assert.deepEqual([state, tags?.role], ['alive', 'changed'], name)
         }
-      })
-    })
+      },
+    )
   }
 })

@@ -1,8 +1,8 @@
 // Members that reach each other over TCP only, because a firewall drops UDP.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 import { everywhere } from '../support/states.ts'
 
 const MEMBERS = 12
@@ -18,9 +18,10 @@ const networks = {
 
 describe('D-88: within seconds', () => {
   for (const [network, isBlocked] of Object.entries(networks)) {
-    const test = `${network}, all members receive new tags, user events and a forced leave, and see a leave`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test, checked: 0 }, 1, {}, async (cluster) => {
+    itForEachSeed(
+      `${network}, all members receive new tags, user events and a forced leave, and see a leave`,
+      { file: import.meta.url, seeds: 1, checked: 0 },
+      async (cluster) => {
         cluster.simulation.network.links.addRule(({ carries, from, to }) =>
           carries === 'packet' && isBlocked(from, to) ? 'drop' : 'pass',
         )
@@ -41,8 +42,8 @@ describe('D-88: within seconds', () => {
         await cluster.until(() => everywhere(cluster, 'm-2', 'left'), { ...SOON, what: 'm-2 is left' })
         const dead = cluster.events.filter(({ type }) => type === 'member-dead').map(({ about }) => about)
         assert.deepEqual(new Set(dead), new Set(['m-4']))
-      })
-    })
+      },
+    )
   }
 })
 
@@ -57,22 +58,23 @@ describe('a single member without UDP', () => {
     await cluster.run(10_000) // until each member has probed m-8
   }
 
-  const refutes = 'refutes the suspicion of a member that cannot reach it'
-  it(refutes, async () => {
-    await forEachSeed({ file: import.meta.url, test: refutes }, 1, {}, async (cluster) => {
+  itForEachSeed(
+    'refutes the suspicion of a member that cannot reach it',
+    { file: import.meta.url, seeds: 1 },
+    async (cluster) => {
       await start(cluster)
       cluster.cut('m-1', 'm-8')
       await cluster.run(40_000)
       const types = cluster.events.filter(({ about }) => about === 'm-8').map(({ type }) => type)
       assert.ok(types.includes('member-suspect'))
       assert.ok(!types.includes('member-dead'))
-    })
-  })
+    },
+  )
 
-  const dead = 'causes no additional push/pulls when it is dead'
-  it(dead, async () => {
-    const options = { internal: { pushPullIntervalMs: 600_000, reconnectIntervalMs: 0 } }
-    await forEachSeed({ file: import.meta.url, test: dead }, 1, { options }, async (cluster) => {
+  itForEachSeed(
+    'causes no additional push/pulls when it is dead',
+    { file: import.meta.url, seeds: 1, options: { internal: { pushPullIntervalMs: 600_000, reconnectIntervalMs: 0 } } },
+    async (cluster) => {
       await start(cluster)
       cluster.crash('m-8')
       await cluster.until(() => everywhere(cluster, 'm-8', 'dead'), { what: 'm-8 is dead' })
@@ -82,8 +84,8 @@ describe('a single member without UDP', () => {
       cluster.member('m-1').sendEvent('deploy')
       await cluster.run(5_000)
       assert.equal(streams.dialled, before)
-    })
-  })
+    },
+  )
 })
 
 function receiversOf(cluster: Cluster, name: string): number {

@@ -1,9 +1,9 @@
 // Members that reach each other over UDP only, because a firewall drops TCP.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import type { Rule, Transmission } from '../../../src/sim/links/links.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
 const WITHIN_MS = 150_000
 
@@ -32,9 +32,10 @@ const networks: Readonly<Record<string, readonly [Rule, RegExp]>> = {
 
 describe('D-74: a warning about members that answer over UDP only', () => {
   for (const [what, [rule, expected]] of Object.entries(networks)) {
-    const test = `is emitted if the network drops ${what}`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test, checked: 0 }, 5, {}, async (cluster) => {
+    itForEachSeed(
+      `is emitted if the network drops ${what}`,
+      { file: import.meta.url, seeds: 5, checked: 0 },
+      async (cluster) => {
         await cluster.start(3)
         await cluster.settle()
         const warnings = warningsOf(cluster)
@@ -44,14 +45,14 @@ describe('D-74: a warning about members that answer over UDP only', () => {
         assert.match(message, /^m-\d responds over UDP, but not over TCP at /)
         assert.match(message, expected)
         assert.match(String(cluster.member(by).explain(message.slice(0, 3))), /push\/pull \(full state sync\) failed: /)
-      })
-    })
+      },
+    )
   }
 
-  const absence =
-    'is not emitted because of packet loss, pauses, restarts, and a firewall that drops TCP for 12 seconds'
-  it(absence, async () => {
-    await forEachSeed({ file: import.meta.url, test: absence, checked: 0 }, 2, { lossRatio: 0.1 }, async (cluster) => {
+  itForEachSeed(
+    'is not emitted because of packet loss, pauses, restarts, and a firewall that drops TCP for 12 seconds',
+    { file: import.meta.url, seeds: 2, checked: 0, lossRatio: 0.1 },
+    async (cluster) => {
       await cluster.start(5)
       const warnings = warningsOf(cluster)
       for (let round = 0; round < 10; round++) {
@@ -65,6 +66,6 @@ describe('D-74: a warning about members that answer over UDP only', () => {
         await cluster.run(48_000)
       }
       assert.deepEqual(warnings, [])
-    })
-  })
+    },
+  )
 })

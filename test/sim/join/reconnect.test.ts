@@ -1,10 +1,10 @@
 // After a partition, the halves become one cluster again, because members try to reconnect to dead members
 // (serf-behaviour §31).
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { neverLaterThanMs } from '../support/bounds.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
 const INTERVAL_MS = 30_000
 /**
@@ -46,9 +46,10 @@ async function partitionAndHeal(
 
 describe('a partitioned cluster of six', () => {
   for (const longerMs of [1_000, 20_000, 120_000]) {
-    const test = `is one cluster again within a reconnect interval, ${longerMs / 1000} s after the members are considered dead`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
+    itForEachSeed(
+      `is one cluster again within a reconnect interval, ${longerMs / 1000} s after the members are considered dead`,
+      { file: import.meta.url, seeds: 5 },
+      async (cluster) => {
         await cluster.start(6)
         await cluster.settle()
         const [a, b, c, ...others] = cluster.names as [string, string, string]
@@ -56,13 +57,14 @@ describe('a partitioned cluster of six', () => {
         await partitionAndHeal(cluster, [[a, b, c], others], longerMs, INTERVAL_MS + AGREE_MS)
         await cluster.run(30_000)
         await cluster.settle({ withinMs: 0 })
-      })
-    })
+      },
+    )
   }
 
-  const withoutSeed = 'is one cluster again without its seed, which is dead'
-  it(withoutSeed, async () => {
-    await forEachSeed({ file: import.meta.url, test: withoutSeed }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'is one cluster again without its seed, which is dead',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(7)
       await cluster.settle()
       cluster.crash('m-1')
@@ -71,14 +73,15 @@ describe('a partitioned cluster of six', () => {
       // A member tries one of four dead members, of which only m-1 has really crashed. That all six members choose m-1
       // in two intervals happens in one of 16 million runs.
       await partitionAndHeal(cluster, halves, 60_000, 2 * INTERVAL_MS + AGREE_MS)
-    })
-  })
+    },
+  )
 })
 
 describe('a member that is cut off alone', () => {
-  const test = 'for three minutes is known to all again within a reconnect interval'
-  it(test, async () => {
-    await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'for three minutes is known to all again within a reconnect interval',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(8)
       await cluster.settle()
       const [isolated, ...others] = cluster.names as [string, ...string[]]
@@ -92,14 +95,15 @@ describe('a member that is cut off alone', () => {
         cluster.names.filter((name) => cluster.member(name).stats().warnings['name-conflict']),
         [],
       )
-    })
-  })
+    },
+  )
 })
 
 describe('a member that restarts without its disk and leaves during a partition', () => {
-  const test = 'has left for the other side too after the partition, although that side knows a higher incarnation'
-  it(test, async () => {
-    await forEachSeed({ file: import.meta.url, test }, 3, {}, async (cluster) => {
+  itForEachSeed(
+    'has left for the other side too after the partition, although that side knows a higher incarnation',
+    { file: import.meta.url, seeds: 3 },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       for (let version = 0; version < 4; version++) {
@@ -123,6 +127,6 @@ describe('a member that restarts without its disk and leaves during a partition'
       cluster.heal()
       const isLeft = (): boolean => ['m-1', 'm-2'].every((name) => seenBy(name)?.state === 'left')
       await cluster.until(isLeft, { withinMs: 600_000, what: 'both consider m-3 left' })
-    })
-  })
+    },
+  )
 })

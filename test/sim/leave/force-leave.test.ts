@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { allKnowWithinMs } from '../support/bounds.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../support/seeds.ts'
 import { everywhere, untilDead } from '../support/states.ts'
 
 /** The time that a member has to refute: `BROADCAST_TIMEOUT_MS` and `leavePropagateDelayMs` together. */
@@ -10,9 +10,10 @@ const REFUTE_MS = 6_000
 
 describe('forceLeave() of a running member', () => {
   for (const count of [2, 3, 12]) {
-    const test = `in a cluster of ${count} is refuted within a few rounds of gossip`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
+    itForEachSeed(
+      `in a cluster of ${count} is refuted within a few rounds of gossip`,
+      { file: import.meta.url, seeds: 5 },
+      async (cluster) => {
         await cluster.start(count)
         await cluster.settle()
         const name = `m-${count}`
@@ -23,16 +24,17 @@ describe('forceLeave() of a running member', () => {
         assert.equal(cluster.member(name).local.state, 'alive')
         await cluster.run(20_000)
         await cluster.settle({ withinMs: 0 })
-      })
-    })
+      },
+    )
   }
 })
 
 describe('forceLeave() of the only other member, which is running', () => {
   for (const prune of [false, true]) {
-    const test = `ends with both members alive${prune ? ', also with prune' : ''}`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
+    itForEachSeed(
+      `ends with both members alive${prune ? ', also with prune' : ''}`,
+      { file: import.meta.url, seeds: 5 },
+      async (cluster) => {
         await cluster.start(2)
         await cluster.settle()
         await cluster.finish(cluster.member('m-1').forceLeave('m-2', { prune }))
@@ -43,15 +45,16 @@ describe('forceLeave() of the only other member, which is running', () => {
           cluster.events.filter(({ type }) => type === 'member-reap'),
           [],
         )
-      })
-    })
+      },
+    )
   }
 })
 
 describe('prune', () => {
-  const dead = 'of a dead member removes it from all lists, with one member-reap each, until it joins again'
-  it(dead, async () => {
-    await forEachSeed({ file: import.meta.url, test: dead }, 3, {}, async (cluster) => {
+  itForEachSeed(
+    'of a dead member removes it from all lists, with one member-reap each, until it joins again',
+    { file: import.meta.url, seeds: 3 },
+    async (cluster) => {
       await cluster.start(6)
       await cluster.settle()
       cluster.crash('m-6')
@@ -66,12 +69,13 @@ describe('prune', () => {
       }
       await cluster.restart('m-6')
       await cluster.settle({ withinMs: 5_000 })
-    })
-  })
+    },
+  )
 
-  const back = 'of a dead member does not affect it if it restarts while the leave intent is still broadcast'
-  it(back, async () => {
-    await forEachSeed({ file: import.meta.url, test: back }, 3, {}, async (cluster) => {
+  itForEachSeed(
+    'of a dead member does not affect it if it restarts while the leave intent is still broadcast',
+    { file: import.meta.url, seeds: 3 },
+    async (cluster) => {
       await cluster.start(6)
       await cluster.settle()
       cluster.crash('m-6')
@@ -81,8 +85,8 @@ describe('prune', () => {
       await cluster.settle({ withinMs: 5_000 })
       await cluster.run(2 * REFUTE_MS)
       await cluster.settle({ withinMs: 0 })
-    })
-  })
+    },
+  )
 
   const running = 'of a running member that cannot refute in time: in the end all members see it alive'
   it(running, async () => {
@@ -113,9 +117,10 @@ describe('prune', () => {
 })
 
 describe('many leave intents at once', () => {
-  const test = 'about a member that has left are soon no longer broadcast, and change nothing'
-  it(test, async () => {
-    await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'about a member that has left are soon no longer broadcast, and change nothing',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(6)
       await cluster.settle()
       await cluster.leave('m-6')
@@ -129,14 +134,15 @@ describe('many leave intents at once', () => {
         cluster.names.map(() => 0),
       )
       assert.equal(everywhere(cluster, 'm-6', 'left'), true)
-    })
-  })
+    },
+  )
 })
 
 describe('forceLeave() in one half of a partition, with a Lamport time that is stale in the other half', () => {
-  const test = 'is known to all soon after the partition if the member is really dead'
-  it(test, async () => {
-    await forEachSeed({ file: import.meta.url, test }, 3, {}, async (cluster) => {
+  itForEachSeed(
+    'is known to all soon after the partition if the member is really dead',
+    { file: import.meta.url, seeds: 3 },
+    async (cluster) => {
       await cluster.start(4)
       await cluster.settle()
       cluster.partition([['m-1'], ['m-2', 'm-3', 'm-4']])
@@ -159,6 +165,6 @@ describe('forceLeave() in one half of a partition, with a Lamport time that is s
         withinMs: 300_000,
         what: 'all consider m-4 left',
       })
-    })
-  })
+    },
+  )
 })

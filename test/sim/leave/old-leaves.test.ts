@@ -1,22 +1,20 @@
 // A leave must only ever apply to the process that announced it, and must never look like a death.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { Attacker, addressOf } from '../support/attacker.ts'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
 const options = { secretKey: new Uint8Array(32).fill(1) }
 
 function scenario(test: string, seeds: number, members: number, run: (cluster: Cluster) => Promise<void>): void {
-  it(test, () =>
-    forEachSeed({ file: import.meta.url, test }, seeds, { options }, async (cluster) => {
-      await cluster.start(members)
-      await cluster.settle()
-      await cluster.run(15_000)
-      cluster.events.length = 0
-      await run(cluster)
-    }),
-  )
+  itForEachSeed(test, { file: import.meta.url, seeds, options }, async (cluster) => {
+    await cluster.start(members)
+    await cluster.settle()
+    await cluster.run(15_000)
+    cluster.events.length = 0
+    await run(cluster)
+  })
 }
 
 /** Returns the events with which m-1 and m-2 have dropped m-3. */

@@ -1,11 +1,11 @@
 // Connections for messages after a network outage.
 import assert from 'node:assert/strict'
-import { it } from 'node:test'
-import { forEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 
-const test = "the check of a dead peer's machine ends with its connection, or the peer would warn about it"
-it(test, () =>
-  forEachSeed({ file: import.meta.url, test }, 3, {}, async (cluster) => {
+itForEachSeed(
+  "the check of a dead peer's machine ends with its connection, or the peer would warn about it",
+  { file: import.meta.url, seeds: 3 },
+  async (cluster) => {
     await cluster.start(2)
     await cluster.run(1000)
     const [sender, peer] = [cluster.member('m-1'), cluster.member('m-2')]
@@ -20,5 +20,5 @@ it(test, () =>
     cluster.resume('m-2')
     await cluster.run(20_000)
     assert.deepEqual([sender.size, peer.stats().warnings['message-invalid']], [2, undefined])
-  }),
+  },
 )

@@ -1,9 +1,9 @@
 // An attacker that is listed as a member pings another member 400 times a second. Each ack could carry broadcasts.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 /** Gossip reaches each member, although some of it goes to the attacker. No push/pull repeats it. */
 const options = { internal: { retransmitMult: 20, pushPullIntervalMs: 0 } }
@@ -29,9 +29,10 @@ async function startAttack(cluster: Cluster): Promise<Attacker> {
 }
 
 describe('a member that receives 400 pings a second', () => {
-  const test = 'still reaches all members with its user events and refutations'
-  it(test, async () => {
-    await forEachSeed({ file: import.meta.url, test, checked: 0 }, 2, { options }, async (cluster) => {
+  itForEachSeed(
+    'still reaches all members with its user events and refutations',
+    { file: import.meta.url, seeds: 2, checked: 0, options },
+    async (cluster) => {
       await cluster.start(5)
       await cluster.settle()
       const attacker = await startAttack(cluster)
@@ -48,6 +49,6 @@ describe('a member that receives 400 pings a second', () => {
       assert.equal(countOf('user-event'), 20)
       assert.ok(countOf('member-suspect') >= 5)
       assert.equal(countOf('member-recover'), countOf('member-suspect'))
-    })
-  })
+    },
+  )
 })

@@ -1,9 +1,9 @@
 // An attacker invents members, in alive messages and in push/pulls. They do not ack.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 /** One packet can contain this many alive messages. */
 const PER_PACKET = 22
@@ -28,9 +28,10 @@ describe('D-97: invented members', () => {
     [5, false],
     [5, true],
   ] as const) {
-    const crash = `are not listed, and do not delay the detection of a crash in a cluster of ${members}${isApart ? ', in a packet each' : ''}`
-    it(crash, async () => {
-      await forEachSeed({ file: import.meta.url, test: crash, checked: 0 }, 3, {}, async (cluster) => {
+    itForEachSeed(
+      `are not listed, and do not delay the detection of a crash in a cluster of ${members}${isApart ? ', in a packet each' : ''}`,
+      { file: import.meta.url, seeds: 3, checked: 0 },
+      async (cluster) => {
         await cluster.start(members)
         await cluster.settle()
         invent(cluster, await Attacker.start(cluster), isApart)
@@ -39,14 +40,14 @@ describe('D-97: invented members', () => {
         cluster.crash('m-3')
         // Without an attack, it takes 5 to 8 seconds.
         await cluster.until(() => cluster.allSee('m-3', 'dead'), { withinMs: 15_000 })
-      })
-    })
+      },
+    )
   }
 
-  const flood = 'from one push/pull delay neither a new member nor a restart from the snapshot'
-  it(flood, async () => {
-    const options = { snapshotPath: 'members.snapshot' }
-    await forEachSeed({ file: import.meta.url, test: flood, checked: 0 }, 2, { options }, async (cluster) => {
+  itForEachSeed(
+    'from one push/pull delay neither a new member nor a restart from the snapshot',
+    { file: import.meta.url, seeds: 2, checked: 0, options: { snapshotPath: 'members.snapshot' } },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       await cluster.run(5_000)
@@ -60,6 +61,6 @@ describe('D-97: invented members', () => {
       cluster.crash('m-1')
       await cluster.restart('m-1', { joins: false })
       await cluster.until(() => cluster.member('m-1').member('m-2')?.state === 'alive', { withinMs: 1_000 })
-    })
-  })
+    },
+  )
 })

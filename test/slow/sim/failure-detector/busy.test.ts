@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Host } from '../../../../src/driver/host.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 const NAMES = ['m-1', 'm-2', 'm-3', 'm-4', 'm-5']
 const KEYS = Array.from({ length: 50 }, (_, number) => `job-${number}`)
@@ -18,15 +18,12 @@ function suspected({ events }: Cluster): string[] {
 for (const turnMs of [60, 300, 700]) {
   describe(`a cluster with turns of ${turnMs} ms`, () => {
     const test = (name: string, run: (cluster: Cluster) => Promise<void>): void => {
-      const title = `${name}, with turns of ${turnMs} ms`
-      it(title, async () => {
-        await forEachSeed({ file: import.meta.url, test: title }, 3, {}, async (cluster) => {
-          await cluster.start(NAMES.length)
-          await cluster.settle({ withinMs: 60_000 })
-          for (const name of NAMES) cluster.busy(name, turnMs)
-          await cluster.run(5_000)
-          await run(cluster)
-        })
+      itForEachSeed(`${name}, with turns of ${turnMs} ms`, { file: import.meta.url, seeds: 3 }, async (cluster) => {
+        await cluster.start(NAMES.length)
+        await cluster.settle({ withinMs: 60_000 })
+        for (const name of NAMES) cluster.busy(name, turnMs)
+        await cluster.run(5_000)
+        await run(cluster)
       })
     }
 

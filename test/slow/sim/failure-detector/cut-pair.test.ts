@@ -1,9 +1,9 @@
 // Two members that cannot reach each other, while the others reach both.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import type { Rule } from '../../../../src/sim/links/links.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 /** Collects the warnings `member-unreachable` of all members, with the address cut out. */
 function warningsOf(cluster: Cluster): string[] {
@@ -24,31 +24,29 @@ const firewalls: Readonly<Record<string, Rule>> = {
 
 describe('D-74: two members that reach each other only through others', () => {
   for (const [what, rule] of Object.entries(firewalls)) {
-    const test = `both warn if a firewall drops ${what}`
-    it(test, async () => {
-      await forEachSeed({ file: import.meta.url, test }, 5, {}, async (cluster) => {
-        await cluster.start(5)
-        await cluster.settle()
-        const warnings = warningsOf(cluster)
-        cluster.simulation.network.links.addRule(rule)
-        await cluster.run(120_000)
-        const advice = 'check the firewall and the route between the two machines'
-        const expected = [
-          ['m-4', 'm-5'],
-          ['m-5', 'm-4'],
-        ].map(([from, to]) => `${from}: ${to} isn't directly reachable only through other members: ${advice}`)
-        assert.deepEqual([...new Set(warnings)].sort(), expected)
-      })
+    itForEachSeed(`both warn if a firewall drops ${what}`, { file: import.meta.url, seeds: 5 }, async (cluster) => {
+      await cluster.start(5)
+      await cluster.settle()
+      const warnings = warningsOf(cluster)
+      cluster.simulation.network.links.addRule(rule)
+      await cluster.run(120_000)
+      const advice = 'check the firewall and the route between the two machines'
+      const expected = [
+        ['m-4', 'm-5'],
+        ['m-5', 'm-4'],
+      ].map(([from, to]) => `${from}: ${to} isn't directly reachable only through other members: ${advice}`)
+      assert.deepEqual([...new Set(warnings)].sort(), expected)
     })
   }
 
-  const absence = 'do not warn because of lost packets'
-  it(absence, async () => {
-    await forEachSeed({ file: import.meta.url, test: absence }, 2, { lossRatio: 0.1 }, async (cluster) => {
+  itForEachSeed(
+    'do not warn because of lost packets',
+    { file: import.meta.url, seeds: 2, lossRatio: 0.1 },
+    async (cluster) => {
       await cluster.start(5)
       const warnings = warningsOf(cluster)
       await cluster.run(600_000)
       assert.deepEqual(warnings, [])
-    })
-  })
+    },
+  )
 })

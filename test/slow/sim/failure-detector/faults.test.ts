@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { allKnowWithinMs } from '../../../sim/support/bounds.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
 import { everywhere, untilDead } from '../../../sim/support/states.ts'
 
 const deaths = (cluster: Cluster): string[] =>
@@ -16,29 +16,31 @@ function cutFromAll(cluster: Cluster, name: string, kind: 'all' | 'packets', isO
 }
 
 describe('faults without a dead member', () => {
-  const blocked = 'one link that is cut in both directions causes no suspicion, because indirect pings succeed'
-  it(blocked, async () => {
-    await forEachSeed({ file: import.meta.url, test: blocked }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'one link that is cut in both directions causes no suspicion, because indirect pings succeed',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(8)
       await cluster.settle()
       cluster.cut('m-2', 'm-5')
       await cluster.run(60_000)
       assert.equal(suspicions(cluster), 0)
       await cluster.settle()
-    })
-  })
+    },
+  )
 
-  const fallback = 'a member that is reachable only over TCP is not suspected'
-  it(fallback, async () => {
-    await forEachSeed({ file: import.meta.url, test: fallback }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'a member that is reachable only over TCP is not suspected',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(8)
       await cluster.settle()
       cutFromAll(cluster, 'm-5', 'packets', false)
       await cluster.run(20_000)
       assert.equal(suspicions(cluster), 0)
       assert.ok(everywhere(cluster, 'm-5', 'alive'))
-    })
-  })
+    },
+  )
 
   const refuted = 'a member that receives few packets, but can send, refutes suspicions and is never declared dead'
   it(refuted, async () => {
@@ -60,16 +62,17 @@ describe('faults without a dead member', () => {
     assert.ok(recoveries > 0, 'no member was suspected with any seed')
   })
 
-  const lossy = 'with 10 % loss on all links, no member is declared dead within two minutes'
-  it(lossy, async () => {
-    await forEachSeed({ file: import.meta.url, test: lossy }, 2, { lossRatio: 0.1 }, async (cluster) => {
+  itForEachSeed(
+    'with 10 % loss on all links, no member is declared dead within two minutes',
+    { file: import.meta.url, seeds: 2, lossRatio: 0.1 },
+    async (cluster) => {
       await cluster.start(20)
       await cluster.settle({ withinMs: 120_000 })
       await cluster.run(120_000)
       assert.deepEqual(deaths(cluster), [])
       await cluster.settle()
-    })
-  })
+    },
+  )
 
   const short = 'a partition that heals while suspicions are still broadcast causes no dead member'
   it(short, async () => {
@@ -92,9 +95,10 @@ describe('faults without a dead member', () => {
 
   // A suspected member learns of the suspicion only while it is broadcast, or with the next probe. So a member may be
   // declared dead after the partition has healed, and refute that.
-  const longer = 'after a partition that heals before any member is declared dead, all members see all others alive'
-  it(longer, async () => {
-    await forEachSeed({ file: import.meta.url, test: longer }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'after a partition that heals before any member is declared dead, all members see all others alive',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(10)
       await cluster.settle()
       const { names } = cluster
@@ -104,14 +108,15 @@ describe('faults without a dead member', () => {
       assert.ok(suspicions(cluster) > 0, 'the partition causes suspicions')
       await cluster.run(15_000)
       await cluster.settle({ withinMs: 45_000 })
-    })
-  })
+    },
+  )
 })
 
 describe('faults with dead members', () => {
-  const split = 'in each half of a partitioned cluster, the members of the other half are dead'
-  it(split, async () => {
-    await forEachSeed({ file: import.meta.url, test: split }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'in each half of a partitioned cluster, the members of the other half are dead',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(12)
       await cluster.settle()
       const { names } = cluster
@@ -132,16 +137,17 @@ describe('faults with dead members', () => {
         withinMs: 2 * allKnowWithinMs(12),
         what: 'each half considers the other half dead',
       })
-    })
-  })
+    },
+  )
 
-  const unreachable = 'a member that receives nothing is declared dead by the others'
-  it(unreachable, async () => {
-    await forEachSeed({ file: import.meta.url, test: unreachable }, 5, {}, async (cluster) => {
+  itForEachSeed(
+    'a member that receives nothing is declared dead by the others',
+    { file: import.meta.url, seeds: 5 },
+    async (cluster) => {
       await cluster.start(10)
       await cluster.settle()
       cutFromAll(cluster, 'm-5', 'all', true)
       await untilDead(cluster, 'm-5')
-    })
-  })
+    },
+  )
 })

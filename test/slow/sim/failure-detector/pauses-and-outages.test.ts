@@ -1,7 +1,7 @@
 // `maxPauseMs` and `maxOutageMs` in a large cluster, and with more seeds and values than those in test/sim.
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import { ALL_FAULTS, assertRidesOut, optionFor, startAtSomePhase } from '../../../sim/support/interruptions.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 for (const [members, limitMs, ms, seeds] of [
   [100, 10_000, 9000, 2],
@@ -19,13 +19,14 @@ for (const [members, limitMs, ms, seeds] of [
 ] as const) {
   describe(`a limit of ${limitMs} ms`, () => {
     for (const fault of ALL_FAULTS) {
-      const test = `${optionFor(fault)} rides out ${ms} ms among ${members} members: ${fault}`
       const setup = { options: { [optionFor(fault)]: limitMs }, transcript: 'off' } as const
-      it(test, () =>
-        forEachSeed({ file: import.meta.url, test, checked: 0 }, seeds, setup, async (cluster) => {
+      itForEachSeed(
+        `${optionFor(fault)} rides out ${ms} ms among ${members} members: ${fault}`,
+        { file: import.meta.url, seeds, checked: 0, ...setup },
+        async (cluster) => {
           await startAtSomePhase(cluster, members)
           await assertRidesOut(cluster, fault, ms)
-        }),
+        },
       )
     }
   })

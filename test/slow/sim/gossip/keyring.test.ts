@@ -7,7 +7,7 @@ import type { Membership } from '../../../../src/membership/membership.ts'
 import { parseKeyringFile } from '../../../../src/serf/files/keyring-file.ts'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
 import { formatKey } from '../../../../src/wire/layers/keyring.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
 
 const OLD = new Uint8Array(32).fill(1)
 const NEW = new Uint8Array(16).fill(2)
@@ -61,10 +61,10 @@ const fileOf = (cluster: Cluster, name: string): string[] =>
   )
 
 describe('keys of a running cluster', () => {
-  const rotation = 'a key rotation in a busy cluster of five loses no member and no event'
-  it(rotation, async () => {
-    const options: SimMemberOptions = { secretKey: OLD, keyringPath: PATH }
-    await forEachSeed({ file: import.meta.url, test: rotation }, 3, { options }, async (cluster) => {
+  itForEachSeed(
+    'a key rotation in a busy cluster of five loses no member and no event',
+    { file: import.meta.url, seeds: 3, options: { secretKey: OLD, keyringPath: PATH } },
+    async (cluster) => {
       await cluster.start(5)
       await cluster.settle()
       const startedAt = cluster.now
@@ -90,12 +90,13 @@ describe('keys of a running cluster', () => {
       cluster.crash('m-4')
       await cluster.restart('m-4')
       await cluster.settle()
-    })
-  })
+    },
+  )
 
-  const missing = 'keyring.use() with a key that members lack fails and changes nothing, also with force'
-  it(missing, async () => {
-    await forEachSeed({ file: import.meta.url, test: missing }, 5, { options: { secretKey: OLD } }, async (cluster) => {
+  itForEachSeed(
+    'keyring.use() with a key that members lack fails and changes nothing, also with force',
+    { file: import.meta.url, seeds: 5, options: { secretKey: OLD } },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       const { keyring } = cluster.member('m-1')
@@ -109,12 +110,13 @@ describe('keys of a running cluster', () => {
         )
       }
       assert.deepEqual([...(await cluster.finish(keyring.list())).primaryKeys], [[formatKey(OLD), 3]])
-    })
-  })
+    },
+  )
 
-  const primary = 'all members reject the removal of the primary key'
-  it(primary, async () => {
-    await forEachSeed({ file: import.meta.url, test: primary }, 5, { options: { secretKey: OLD } }, async (cluster) => {
+  itForEachSeed(
+    'all members reject the removal of the primary key',
+    { file: import.meta.url, seeds: 5, options: { secretKey: OLD } },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       const { keyring } = cluster.member('m-1')
@@ -122,13 +124,13 @@ describe('keys of a running cluster', () => {
         assert.rejects(keyring.remove(OLD), /^KeyringError: 3\/3 members still encrypt with the secret key/),
       )
       assert.deepEqual([...(await cluster.finish(keyring.list())).keys], [[formatKey(OLD), 3]])
-    })
-  })
+    },
+  )
 
-  const disk = 'a member with a full disk rejects a new key and keeps running; a later attempt succeeds'
-  it(disk, async () => {
-    const options: SimMemberOptions = { secretKey: OLD, keyringPath: PATH }
-    await forEachSeed({ file: import.meta.url, test: disk }, 5, { options }, async (cluster) => {
+  itForEachSeed(
+    'a member with a full disk rejects a new key and keeps running; a later attempt succeeds',
+    { file: import.meta.url, seeds: 5, options: { secretKey: OLD, keyringPath: PATH } },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       const { keyring } = cluster.member('m-1')
@@ -143,8 +145,8 @@ describe('keys of a running cluster', () => {
       await cluster.finish(keyring.use(NEW))
       assert.deepEqual(fileOf(cluster, 'm-3'), [formatKey(NEW), formatKey(OLD)])
       await cluster.settle()
-    })
-  })
+    },
+  )
 
   it('a single member responds to itself; after close() the calls reject', async () => {
     await forEachSeed(
@@ -188,9 +190,10 @@ describe('a rotation while a member is unreachable', () => {
   ]
 
   for (const done of [0, 1]) {
-    const test = `rejects each try of the steps after step ${done}, and locks nobody out`
-    it(test, () =>
-      forEachSeed({ file: import.meta.url, test }, 2, { options }, async (cluster) => {
+    itForEachSeed(
+      `rejects each try of the steps after step ${done}, and locks nobody out`,
+      { file: import.meta.url, seeds: 2, options },
+      async (cluster) => {
         await cluster.start(3)
         await cluster.settle()
         const all = steps(cluster.member('m-1'))
@@ -202,7 +205,7 @@ describe('a rotation while a member is unreachable', () => {
         cluster.heal()
         await cluster.settle({ withinMs: 120_000 })
         for (const step of all) await cluster.finish(step())
-      }),
+      },
     )
   }
 
@@ -210,17 +213,15 @@ describe('a rotation while a member is unreachable', () => {
     ['goes on after forceLeave', (cluster) => cluster.finish(cluster.member('m-2').forceLeave('m-3'))],
     ['goes on after ten minutes', (cluster) => cluster.run(70_000)],
   ] satisfies [string, (cluster: Cluster) => Promise<void>][]) {
-    it(test, () =>
-      forEachSeed({ file: import.meta.url, test, checked: 0 }, 1, { options }, async (cluster) => {
-        await cluster.start(3)
-        await cluster.settle()
-        cluster.crash('m-3')
-        await cluster.run(540_000)
-        await cluster.finish(assert.rejects(cluster.member('m-1').keyring.install(NEW), NAMED))
-        await excuse(cluster)
-        for (const step of steps(cluster.member('m-1'))) await cluster.finish(step())
-      }),
-    )
+    itForEachSeed(test, { file: import.meta.url, seeds: 1, checked: 0, options }, async (cluster) => {
+      await cluster.start(3)
+      await cluster.settle()
+      cluster.crash('m-3')
+      await cluster.run(540_000)
+      await cluster.finish(assert.rejects(cluster.member('m-1').keyring.install(NEW), NAMED))
+      await excuse(cluster)
+      for (const step of steps(cluster.member('m-1'))) await cluster.finish(step())
+    })
   }
 
   it("is also stopped by a death that only the caller's peers have seen", async () => {

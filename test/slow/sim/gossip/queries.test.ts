@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { QueryOptions } from '../../../../src/membership/gossip/queries.ts'
 import type { Query } from '../../../../src/membership/gossip/query.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
 
 /** Makes all members but `silent` respond to the query `load` with their names. */
 function respondToLoad(cluster: Cluster, ...silent: readonly string[]): void {
@@ -33,9 +33,10 @@ async function queryLoad(cluster: Cluster, requester: string, options: QueryOpti
 }
 
 describe('a query', () => {
-  const early = 'in a cluster of thirty gets exactly one response from each member, and ends long before its timeout'
-  it(early, async () => {
-    await forEachSeed({ file: import.meta.url, test: early }, 2, {}, async (cluster) => {
+  itForEachSeed(
+    'in a cluster of thirty gets exactly one response from each member, and ends long before its timeout',
+    { file: import.meta.url, seeds: 2 },
+    async (cluster) => {
       await cluster.start(30)
       await cluster.settle()
       respondToLoad(cluster)
@@ -44,13 +45,17 @@ describe('a query', () => {
       assert.deepEqual([...from].sort(), [...cluster.names].sort())
       assert.deepEqual([...acks].sort(), [...cluster.names].sort())
       assert.ok(tookMs < 4_000, `${tookMs} ms of 9600`)
-    })
-  })
+    },
+  )
 
-  const filtered = 'gets responses only from members that match its filters, and waits for no others'
-  it(filtered, async () => {
-    const options = (name: string) => ({ tags: { role: Number(name.slice(2)) % 2 === 0 ? 'web' : 'db' } })
-    await forEachSeed({ file: import.meta.url, test: filtered }, 5, { options }, async (cluster) => {
+  itForEachSeed(
+    'gets responses only from members that match its filters, and waits for no others',
+    {
+      file: import.meta.url,
+      seeds: 5,
+      options: (name: string) => ({ tags: { role: Number(name.slice(2)) % 2 === 0 ? 'web' : 'db' } }),
+    },
+    async (cluster) => {
       await cluster.start(10)
       await cluster.settle()
       respondToLoad(cluster, 'm-1', 'm-3')
@@ -67,14 +72,14 @@ describe('a query', () => {
       const none = await queryLoad(cluster, 'm-1', { tagPatterns: { role: 'nothing' } })
       // Members that the requester does not know could match, so the query lasts until its timeout.
       assert.deepEqual([none.from, none.query.outcome, Math.round(none.tookMs)], [[], 'timeout', 6400])
-    })
-  })
+    },
+  )
 
-  const silent = 'lasts until its timeout if a member does not respond, or until that member is known to be dead'
-  it(silent, async () => {
+  itForEachSeed(
+    'lasts until its timeout if a member does not respond, or until that member is known to be dead',
     // Some gossip is sent to the dead member. With more retransmits, no other member misses the query.
-    const options = { internal: { retransmitMult: 8 } }
-    await forEachSeed({ file: import.meta.url, test: silent }, 3, { options }, async (cluster) => {
+    { file: import.meta.url, seeds: 3, options: { internal: { retransmitMult: 8 } } },
+    async (cluster) => {
       await cluster.start(8)
       await cluster.settle()
       respondToLoad(cluster, 'm-3')
@@ -84,8 +89,8 @@ describe('a query', () => {
       const dead = await queryLoad(cluster, 'm-1', { timeoutMs: 60_000 })
       assert.deepEqual([dead.from.length, dead.query.outcome], [7, 'complete'])
       assert.ok(dead.tookMs > 1_000 && dead.tookMs < 30_000, `${dead.tookMs} ms`)
-    })
-  })
+    },
+  )
 
   const lossy = 'on lossy links, relays deliver responses that would be lost, and each only once'
   it(lossy, async () => {
@@ -110,9 +115,10 @@ describe('a query', () => {
     assert.ok(relayed > 0.85 * sent, `${relayed} of ${sent} with relays`)
   })
 
-  const ends = 'ends if its signal is aborted or its member is closed'
-  it(ends, async () => {
-    await forEachSeed({ file: import.meta.url, test: ends }, 1, {}, async (cluster) => {
+  itForEachSeed(
+    'ends if its signal is aborted or its member is closed',
+    { file: import.meta.url, seeds: 1 },
+    async (cluster) => {
       await cluster.start(3)
       await cluster.settle()
       const control = new AbortController()
@@ -126,6 +132,6 @@ describe('a query', () => {
       assert.equal(one.outcome, 'closed')
       const late = cluster.member('m-1').serf.query('load', undefined, { signal: new AbortController().signal })
       assert.deepEqual([late.outcome, await late.collect()], ['closed', []])
-    })
-  })
+    },
+  )
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
 
 const idle = 'in an idle cluster, each member emits each event once, and gossip alone delivers nearly all'
 test(idle, async (t) => {
@@ -24,10 +24,10 @@ test(idle, async (t) => {
   assert.ok(missed <= 0.002 * expected, `${missed} of ${expected}`)
 })
 
-const synced = 'a push/pull delivers the events that gossip has missed, each once'
-test(synced, async () => {
-  const options = { options: { internal: { pushPullIntervalMs: 5_000 } } }
-  await forEachSeed({ file: import.meta.url, test: synced }, 5, options, async (cluster) => {
+itForEachSeed(
+  'a push/pull delivers the events that gossip has missed, each once',
+  { file: import.meta.url, seeds: 5, options: { internal: { pushPullIntervalMs: 5_000 } } },
+  async (cluster) => {
     await cluster.start(6)
     await cluster.settle()
     // Members that have just joined ignore the events in push/pulls (D-75).
@@ -41,8 +41,8 @@ test(synced, async () => {
     }
     await cluster.run(40_000)
     for (const name of cluster.names) assert.deepEqual(emittedBy(cluster, name).sort(), [...sent].sort(), name)
-  })
-})
+  },
+)
 
 const churn = 'while other members leave and crash, the remaining ones emit each event soon'
 test(churn, async (t) => {

@@ -1,10 +1,10 @@
 // Members keep contacting their seeds, which reunites the halves of a partitioned cluster even without Serf's reconnect
 // attempts. Those are off here.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import { Random } from '../../../../src/base/random.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 const WITHOUT_RECONNECT = { internal: { reconnectIntervalMs: 0 } }
 /**
@@ -44,9 +44,10 @@ async function partition(cluster: Cluster, forMs: number): Promise<void> {
 }
 
 describe('seeds that lead to one member, another one each time', () => {
-  const united = 'two clusters become one within a minute, and nothing is sent afterwards'
-  it(united, async () => {
-    await forEachSeed({ file: import.meta.url, test: united }, 3, { options: ONLY_JOINS }, async (cluster) => {
+  itForEachSeed(
+    'two clusters become one within a minute, and nothing is sent afterwards',
+    { file: import.meta.url, seeds: 3, options: ONLY_JOINS },
+    async (cluster) => {
       // Only their addresses are needed at first.
       await cluster.start(6)
       const all = [...LEFT, ...RIGHT]
@@ -71,26 +72,27 @@ describe('seeds that lead to one member, another one each time', () => {
       const before = dials(cluster)
       await cluster.run(1_800_000)
       assert.equal(dials(cluster), before)
-    })
-  })
+    },
+  )
 })
 
 describe('a cluster that was partitioned into two halves', () => {
-  const healed = 'is one cluster again within 20 s, because members join their seeds again'
-  it(healed, async () => {
-    await forEachSeed({ file: import.meta.url, test: healed }, 5, { options: WITHOUT_RECONNECT }, async (cluster) => {
+  itForEachSeed(
+    'is one cluster again within 20 s, because members join their seeds again',
+    { file: import.meta.url, seeds: 5, options: WITHOUT_RECONNECT },
+    async (cluster) => {
       await partition(cluster, PARTITION_MS)
       const warnings = cluster.events.filter(({ type, atMs }) => type === 'warning' && atMs > PARTITION_MS / 2)
       assert.deepEqual(warnings, [], 'unreachable seeds cause no warning while other members are alive')
       cluster.heal()
       await cluster.settle({ withinMs: HEALED_WITHIN_MS })
-    })
-  })
+    },
+  )
 
-  const cheap =
-    'each member tries a silent seed about once per TCP timeout, and none after the cluster is complete again'
-  it(cheap, async () => {
-    await forEachSeed({ file: import.meta.url, test: cheap }, 1, { options: ONLY_JOINS }, async (cluster) => {
+  itForEachSeed(
+    'each member tries a silent seed about once per TCP timeout, and none after the cluster is complete again',
+    { file: import.meta.url, seeds: 1, options: ONLY_JOINS },
+    async (cluster) => {
       await partition(cluster, PARTITION_MS)
       const before = dials(cluster)
       await cluster.run(1_800_000)
@@ -102,6 +104,6 @@ describe('a cluster that was partitioned into two halves', () => {
       const complete = dials(cluster)
       await cluster.run(1_800_000)
       assert.equal(dials(cluster), complete)
-    })
-  })
+    },
+  )
 })

@@ -1,10 +1,10 @@
 // Members with a snapshot on simulated disks: they are killed or leave, rejoin from the snapshot, and their disks fail.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import { textOf, utf8 } from '../../../../src/base/bytes.ts'
 import type { Cluster, SimMemberOptions } from '../../../../src/sim/cluster.ts'
 import type { SimDisk } from '../../../../src/sim/machine/disk.ts'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../sim/support/seeds.ts'
 
 const PATH = 'snapshot'
 /** Without reconnect attempts, a restarted member rejoins only through its snapshot. */
@@ -41,7 +41,7 @@ function codesOf(cluster: Cluster, name: string): string[] {
 }
 
 function scenario(title: string, options: SimMemberOptions, run: (cluster: Cluster) => Promise<void>): void {
-  it(title, () => forEachSeed({ file: import.meta.url, test: title }, 3, { options }, run))
+  itForEachSeed(title, { file: import.meta.url, seeds: 3, options }, run)
 }
 
 async function startMembers(cluster: Cluster, count: number): Promise<void> {
