@@ -17,8 +17,9 @@ export interface BroadcastOptions {
   /** The member that the broadcast is about. The new broadcast replaces a queued one about the same member. */
   readonly about?: string
   /**
-   * Called when the broadcast has left the queue, because it was transmitted often enough, replaced or dropped. There's
-   * one exception: if the replacing broadcast has no `done` of its own, it inherits this callback.
+   * Called when the broadcast has left the queue, because it was transmitted often enough, replaced or dropped.
+   * Exception: if a broadcast without a `done` replaces this one, the callback isn't called yet, but moves to that new
+   * broadcast.
    */
   readonly done?: Done | undefined
   /**
@@ -49,8 +50,8 @@ interface Broadcast extends Rank {
 
 export class BroadcastQueue {
   /**
-   * How many bytes of packet space this queue has saved up. It may use them even if other queues could fill the packet.
-   * `takeBroadcasts` in gossip.ts keeps this account.
+   * Several queues share the space in our packets. This is how many bytes of its share this queue has saved up. It may
+   * spend them even if the other queues could fill the packet. `takeBroadcasts` in gossip.ts updates the number.
    */
   credit = 0
   /** Maximum number of queued broadcasts. Above this limit, `push` drops the broadcasts that would be sent last. */
@@ -127,8 +128,9 @@ export class BroadcastQueue {
     for (let at = 0; at < this.size && drawn.length < maxParts; ) {
       const next = this.#sorted[at] as Broadcast
       if (next.length > maxLength) {
-        // Broadcasts with the same urgency and transmit count are sorted from long to short. So we can skip all the
-        // ones that are too long with one search. The infinite `id` sorts before every real broadcast of `maxLength`.
+        // `next` doesn't fit. Broadcasts with the same urgency and transmit count are sorted from long to short, so one
+        // binary search skips all of them that are too long. Among equal lengths, the highest `id` comes first. We
+        // search with an infinite `id` so as not to skip a broadcast of exactly `maxLength`.
         at = this.#positionOf({ ...next, length: maxLength, id: Number.POSITIVE_INFINITY })
       } else {
         drawn.push(next)

@@ -22,8 +22,8 @@ export function advanceRound(state: DetectorState): MemberRecord | undefined {
   )
 
   // While looking for a target, we may have skipped members that recently died or left. We ping the first of them,
-  // without waiting for an ack. All members do this, so each such member gets about one ping in two probe intervals
-  // from the cluster as a whole.
+  // without waiting for an ack. Our peers do the same in their own rounds. In total, a member that recently died or
+  // left gets about one ping every two probe intervals.
   if (firstLost !== undefined) pingSuspect(state, firstLost, nextSeqNo(state))
 
   return target
@@ -42,9 +42,9 @@ function releaseIfExpired({ self, options, sync, now }: DetectorState, member: M
 }
 
 /**
- * Picks a member to probe ahead of the round-robin order, or returns `undefined` to follow that order. Calls alternate
- * between picking this member's successor and looking for an overdue suspect (both are explained below). So call this
- * exactly once for each probe.
+ * Picks a member to probe ahead of the round-robin order, or returns `undefined` to follow that order. There are two
+ * reasons to skip ahead, both explained below, and successive calls take turns between them. So call this exactly once
+ * for each probe.
  */
 export function pickTargetOutOfTurn(state: DetectorState): MemberRecord | undefined {
   const { members, options, self, now } = state
