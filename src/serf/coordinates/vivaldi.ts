@@ -100,14 +100,15 @@ export class Vivaldi {
     const draft: Draft = { vector: vector.slice(), error, adjustment, height }
     this.#applyRtt(draft, other, rtt)
 
-    // We clamp an adjustment that's too large, instead of rejecting the measurement. The adjustment depends on the
-    // stored measurements. A rejection would leave those unchanged, so we'd reject the next measurements too.
+    // If the adjustment is too large, we clamp it and still accept the measurement. Rejecting it could get us stuck:
+    // the adjustment is computed from the stored mispredictions, and only an accepted measurement replaces one of
+    // those.
     const misprediction = rtt - rawDistance(draft, other)
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
 
-    // The new coordinate can be out of range. `#move` divides the change in height by the distance to the other
-    // coordinate, so a tiny distance can make our height huge.
+    // The new coordinate can be out of range, because `#move` divides by our distance to the other coordinate when it
+    // computes our new height. If that distance is tiny, the height can become huge.
     const isFiniteDraft = hasOnlyFiniteNumbers(draft)
     if (isFiniteDraft && !isInRange(draft)) return `it would move this member more than ${MAX_DISTANCE} s away`
 
@@ -124,8 +125,9 @@ export class Vivaldi {
   }
 
   /**
-   * The Vivaldi step: moves `draft` towards `other` or away from it, and updates the error. The move is short if the
-   * error of this member is small compared to that of `other`.
+   * The Vivaldi step: moves `draft` towards `other` or away from it, and updates `draft.error`. A coordinate's `error`
+   * says how unsure its member is of its position. If this member is much surer than the other one, it moves only a
+   * little.
    */
   #applyRtt(draft: Draft, other: Coordinate, measured: number): void {
     const { error } = draft
@@ -140,8 +142,9 @@ export class Vivaldi {
   }
 
   /**
-   * Returns half the average of `#mispredictions`, as if `latest` had already replaced the oldest sample. As in Serf,
-   * missing samples count as 0.
+   * Returns the new `adjustment` of our coordinate: half the average of the recent mispredictions. `latest` isn't
+   * stored in `#mispredictions` yet, so we count it in place of the oldest sample. As in Serf, missing samples count as
+   * 0.
    */
   #adjustmentWith(latest: number): number {
     let sum = 0
