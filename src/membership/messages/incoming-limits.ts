@@ -40,7 +40,10 @@ export const MAX_TOTAL_BUFFERED_BYTES: number = 64 * MIB
 /** Added to the size of each message, because the call of its handler takes memory too. */
 export const CALL_BYTES = 2048
 
-/** Added to the size of a message for each value in it, because a value takes more memory once it's unpacked. */
+/**
+ * When we estimate the memory that a message takes, we add this many bytes for each value in the message. A value takes
+ * more memory unpacked than packed.
+ */
 export const VALUE_BYTES = 64
 
 /** How often a delayed response checks whether its connection has room for it. */

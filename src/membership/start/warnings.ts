@@ -24,7 +24,7 @@ export function keyringWarnings(options: ResolvedOptions, inUse: Keyring | undef
   return [{ code: 'keyring-differs', message: `${problem}. ${advice}` }]
 }
 
-/** Two keyrings give the same string if they have the same primary key, and the same keys in any order. */
+/** Returns a string for comparing keyrings. It depends on the primary key and the set of keys, not on their order. */
 function comparableText({ primary, keys }: Keyring): string {
   return `${primary} ${keys.map(String).sort().join(' ')}`
 }
@@ -62,8 +62,8 @@ export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnaps
 }
 
 /**
- * Returns true if the snapshot names a member other than the `name` option. `SnapshotFile.open` reports that by
- * returning the snapshot without a `file`.
+ * Returns true if the snapshot and the `name` option each give a member name, and the two names differ. In that case,
+ * `SnapshotFile.open` returns the snapshot without a `file`.
  */
 export function belongsToOtherMember({ file }: OpenedSnapshot): boolean {
   return file === undefined

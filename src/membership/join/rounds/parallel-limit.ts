@@ -12,7 +12,10 @@ const INITIAL_SLOTS = 4
 const MAX_SLOTS = 32
 /** A contact that hasn't finished after this long is slow, and the round may start another alongside it. */
 export const SLOW_MS = 1000
-/** A contact that has connected loses its slot after `MAX_CHECKS * SLOW_MS`, because the seed may be hung. */
+/**
+ * A contact that has connected keeps its slot for up to this many checks, which are `SLOW_MS` apart. After that, it has
+ * to free the slot, because its seed may be hung.
+ */
 const MAX_CHECKS = 5
 
 export interface Contact {
@@ -24,8 +27,8 @@ export class ParallelLimit {
   readonly #driver: Pick<Driver, 'after'>
   #slotCount = INITIAL_SLOTS
   /**
-   * The contacts that hold a slot. For each, a timer checks after `SLOW_MS` whether it may keep the slot (`#holdSlot`).
-   * The value is the function that cancels that timer.
+   * Maps each contact that holds a slot to the function that cancels its timer. The timer fires after `SLOW_MS`, and
+   * decides whether the contact keeps its slot (`#holdSlot`).
    */
   readonly #slotHolders = new Map<Contact, () => void>()
   /** One function for each contact that waits for a slot. Calling it starts the contact. */
