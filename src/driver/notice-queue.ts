@@ -48,7 +48,10 @@ export class NoticeQueue<Notice> {
     }
   }
 
-  /** Like `deliver`, but also works from inside a listener. To keep the order, call `finishBatch` first. */
+  /**
+   * Like `deliver`, but also works from inside a listener. There, call `finishBatch` first, or else newer notices would
+   * overtake the rest of the current batch.
+   */
   deliverNow(): void {
     while (this.#waiting.length > 0) {
       this.#batch = this.#waiting.values()

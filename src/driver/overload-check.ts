@@ -11,15 +11,17 @@ const PERIOD_MS = 20_000
 
 /**
  * If short pauses add up to this share of a period, we warn about a blocked event loop. With the `lan` profile, that
- * happens if each turn of the event loop takes 100 ms or longer. The share is small because we measure less than the
- * real total: we only count a pause from the moment when a timer is due, not from its start.
+ * happens if each turn of the event loop takes 100 ms or longer.
+ *
+ * The share is small because we underestimate the pauses. We only see how late a timer fires, so we miss the part of a
+ * pause that passes before the timer is due.
  */
 const BUSY_SHARE = 0.15
 
 /**
- * If short pauses take more than this share of a period, we compare their total with the CPU time that the process used
- * in that period. If the total is larger, the process was waiting rather than computing, so we warn about CPU
- * throttling or synchronous I/O.
+ * If short pauses add up to more than this share of a period, we check whether computing can explain them. If they add
+ * up to more than all the CPU time that the process used in the period, the process must have been waiting. We then
+ * warn about CPU throttling or synchronous I/O.
  */
 const WAITING_SHARE = 0.04
 
@@ -39,9 +41,9 @@ export class OverloadCheck {
   #period: Period = { startedAt: Number.NEGATIVE_INFINITY, cpuMsAtStart: 0, totalPauseMs: 0, longestPauseMs: 0 }
 
   /**
-   * Counts a local pause, unless it's longer than `BUSY_MS`. We add up these short pauses over periods of at least
-   * `PERIOD_MS`. The first short pause after that time ends the period. If the period's pauses add up to too much,
-   * returns the text of a warning.
+   * Adds a local pause to the total of the current period. Pauses longer than `BUSY_MS` are ignored. Once the period
+   * has lasted `PERIOD_MS`, the next pause starts a new period instead. That call returns the text of a warning if the
+   * old period's total was too high.
    * @param cpuMs the CPU time that this process has used since its start. The default assumes a fully used core
    */
   add(lengthMs: number, now: number, cpuMs: number = now): string | undefined {
