@@ -12,10 +12,7 @@ const INITIAL_SLOTS = 4
 const MAX_SLOTS = 32
 /** A contact that hasn't finished after this long is slow, and the round may start another alongside it. */
 export const SLOW_MS = 1000
-/**
- * A contact that has connected keeps its slot for up to this many checks, which are `SLOW_MS` apart. After that, it has
- * to free the slot, because its seed may be hung.
- */
+/** A seed may accept our connection and then hang, so we free its slot after `MAX_CHECKS * SLOW_MS` at the latest. */
 const MAX_CHECKS = 5
 
 export interface Contact {
