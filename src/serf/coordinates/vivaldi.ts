@@ -101,8 +101,7 @@ export class Vivaldi {
     this.#applyRtt(draft, other, rtt)
 
     // If the adjustment is too large, we clamp it and still accept the measurement. Rejecting it could get us stuck:
-    // the adjustment is computed from the stored mispredictions, and only an accepted measurement replaces one of
-    // those.
+    // the adjustment comes from the stored mispredictions, and only an accepted measurement replaces one of them.
     const misprediction = rtt - rawDistance(draft, other)
     draft.adjustment = Math.max(-MAX_DISTANCE, Math.min(MAX_DISTANCE, this.#adjustmentWith(misprediction)))
     this.#applyGravity(draft)
