@@ -1,4 +1,4 @@
-// What the process ID after the tags means for Serf agents.
+// Restarts beside Serf agents: the process ID after the tags, and the leaves that a new process believes.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -62,4 +62,22 @@ interopTest("D-106: an agent's own quick restart is silent", async (cluster) => 
   await sleep(5000)
   await cluster.agree()
   assert.deepEqual(endsAndJoins(node, 'agent'), ['join'])
+})
+
+interopTest('D-108: a new member sees an agent and a rollcall member as leaving, and then as left', async (cluster) => {
+  const seed = await cluster.start('agent', { name: 'seed' })
+  const leavers = [
+    await cluster.start('agent', { name: 'agent', join: [seed.address] }),
+    await cluster.start('node', { name: 'node', join: [seed.address] }),
+  ]
+  const newcomer = await cluster.start('node', { name: 'newcomer', join: [seed.address] })
+  await cluster.agree()
+  await Promise.all(leavers.map((leaver) => leaver.leave()))
+  await cluster.agree()
+  for (const leaver of leavers) {
+    const types = newcomer.history.flatMap(({ type, name }) =>
+      name === leaver.name && type !== 'update' ? [type] : [],
+    )
+    assert.deepEqual(types, ['join', 'leaving', 'left'], leaver.name)
+  }
 })

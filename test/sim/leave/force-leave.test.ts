@@ -88,6 +88,18 @@ describe('prune', () => {
     },
   )
 
+  itForEachSeed(
+    'D-53: of a member that left minutes ago removes it from all lists',
+    { file: import.meta.url, seeds: 4, checked: 0 },
+    async (cluster) => {
+      await cluster.start(6)
+      await cluster.leave('m-6')
+      await cluster.run(120_000)
+      await cluster.finish(cluster.member('m-1').forceLeave('m-6', { prune: true }))
+      await cluster.until(() => everywhere(cluster, 'm-6', undefined), { withinMs: 3_000, what: 'm-6 is removed' })
+    },
+  )
+
   const running = 'of a running member that cannot refute in time: in the end all members see it alive'
   it(running, async () => {
     let removals = 0

@@ -102,6 +102,30 @@ describe('the leave of an earlier process', () => {
   })
 })
 
+describe('members that restart together', () => {
+  scenario("D-108: don't list each other's new processes as leaving", 5, 3, async (cluster) => {
+    const random = cluster.simulation.random('restart')
+    const seed = cluster.address('m-1')
+    const leaving: string[] = []
+    const restart = async (name: string): Promise<void> => {
+      await cluster.sleep(random.below(300))
+      await cluster.leave(name)
+      await cluster.sleep(200 + random.below(300))
+      await cluster.restart(name, { joins: false })
+      await cluster.member(name).setTags({ run: 'new' })
+      for (const type of ['member-join', 'member-leaving'] as const) {
+        cluster.member(name).on(type, ({ member }) => {
+          if (member.tags.run === 'new' && member.state === 'leaving') leaving.push(`${member.name} at ${name}`)
+        })
+      }
+      await cluster.member(name).join(seed)
+    }
+    await cluster.finish(Promise.all(cluster.names.map(restart)))
+    await cluster.settle()
+    assert.deepEqual(leaving, [])
+  })
+})
+
 describe('a leave without its intent', () => {
   scenario('D-20: counts even if the member is too busy to ack in time', 3, 4, async (cluster) => {
     const { network } = cluster.simulation

@@ -12,6 +12,7 @@ import {
   leaveMessage,
   type Machine,
   Mesh,
+  olderWithPeer,
   pushPull,
   serfStateOf,
   suspect,
@@ -111,7 +112,7 @@ describe('an intent about a member in each state', () => {
 
 describe('an intent about an unknown member', () => {
   it('after a leave intent, the member is leaving when it joins', () => {
-    const { mesh, us } = withPeer()
+    const { mesh, us } = olderWithPeer()
     mesh.feedSerf(us, leaveIntent('ghost-3', 5))
     assert.equal(us.serf.member('ghost-3'), undefined)
     mesh.feed(us, alive(3))
@@ -137,7 +138,7 @@ describe('an intent about an unknown member', () => {
       [leaveIntent('ghost-3', 5), joinIntent('ghost-3', 6)],
       [joinIntent('ghost-3', 6), leaveIntent('ghost-3', 5)],
     ]) {
-      const { mesh, us } = withPeer()
+      const { mesh, us } = olderWithPeer()
       mesh.feedSerf(us, ...intents)
       mesh.feed(us, alive(3))
       assert.equal(us.stateOf('ghost-3'), 'alive')
@@ -285,7 +286,7 @@ describe('broadcasting intents', () => {
   })
 
   it('the same is true for intents about unknown members', () => {
-    const { mesh, us } = withPeer()
+    const { mesh, us } = olderWithPeer()
     mesh.feedSerf(us, leaveIntent('ghost-3', 5))
     mesh.run(5000)
     assert.ok(mesh.gossiped('us').length > 0)
