@@ -1,12 +1,11 @@
 // Plays Kubernetes or systemd: it creates and deletes pods, starts and stops their processes, and updates DNS.
 import type { Random } from '../../../src/base/random.ts'
 import type { Simulation } from '../../../src/sim/simulation.ts'
-import { Instance, type Pod } from './instance.ts'
+import { Instance, type InstanceOptions, type Pod } from './instance.ts'
 
-interface PlatformOptions {
-  readonly isProduction: boolean
-  /** If true, the seeds are a list of all addresses instead of a DNS name. */
-  readonly hasFixedSeeds: boolean
+interface PlatformOptions extends InstanceOptions {
+  /** If set, the seeds are the addresses of this many pods, instead of a DNS name. */
+  readonly seedCount?: number | undefined
 }
 
 export class Platform {
@@ -54,10 +53,10 @@ export class Platform {
   /** Resolves once a readiness probe has succeeded. */
   async start(pod: Pod): Promise<void> {
     await this.#sleepAbout(400)
-    const instance = new Instance(this.#simulation, pod, this.instances.length, this.#options.isProduction)
+    const instance = new Instance(this.#simulation, pod, this.instances.length, this.#options)
     this.instances.push(instance)
     this.onStart(instance)
-    void instance.run(this.#options.hasFixedSeeds ? this.pods.map(({ ip }) => ip) : ['web'])
+    void instance.run(this.#seeds())
     await this.#until(() => instance.membership.isReady)
     await this.#sleepAbout(1000)
   }
@@ -73,6 +72,22 @@ export class Platform {
     this.#instanceIn(pod).crash()
     await this.#sleepAbout(1000)
     await this.start(pod)
+  }
+
+  /** Stops all processes within 300 ms, and restarts each in its pod as soon as it has exited. */
+  async restartAll(killedShare: number): Promise<void> {
+    const restart = async (pod: Pod): Promise<void> => {
+      await this.#sleepAbout(300)
+      if (this.#random.fraction() < killedShare) this.#instanceIn(pod).crash()
+      else await this.stop(pod)
+      await this.start(pod)
+    }
+    await Promise.all(this.pods.map(restart))
+  }
+
+  #seeds(): string[] {
+    const { seedCount } = this.#options
+    return seedCount === undefined ? ['web'] : this.pods.slice(0, seedCount).map(({ ip }) => ip)
   }
 
   #instanceIn(pod: Pod): Instance {

@@ -19,7 +19,8 @@ export async function runOperation(plan: Operation, transcript: TranscriptDetail
   const cluster = new Cluster({ seed: plan.seed, transcript, options: plan.isProduction ? PRODUCTION : {} })
   const run = new OperationRun(cluster.simulation, plan)
   await withoutTimerSearch(() => run.play().catch(run.fail))
-  return { problems: [...run.checks.problems.values()], sent: run.sent, transcript: cluster.transcript }
+  const { problems, limits } = run.checks
+  return { problems: [...problems.values()], limits: [...limits], sent: run.sent, transcript: cluster.transcript }
 }
 
 /** The simulator's search for real timers is slow. It skips the search if `setTimeout` has been replaced. */
@@ -42,7 +43,8 @@ class OperationRun {
     this.#simulation = simulation
     this.#plan = plan
     this.checks = new OperationChecks(simulation)
-    this.#platform = new Platform(simulation, { ...plan, hasFixedSeeds: plan.kind === 'restart in place' })
+    const seedCount = plan.kind === 'restart in place' ? plan.members : undefined
+    this.#platform = new Platform(simulation, { isProduction: plan.isProduction, seedCount, ...plan.restart })
     this.#platform.onStart = (instance) => {
       this.checks.observe(instance)
       if (plan.checksSteps) checkEachStep(simulation, instance, this.#platform.instances, this.fail)
@@ -74,15 +76,16 @@ class OperationRun {
 
   async #operate(): Promise<void> {
     const simulation = this.#simulation
-    const { kind, members, lose } = this.#plan
+    const { kind, members, lose, restart } = this.#plan
     simulation.transcript.log('*', `${kind} begins`)
+    if (restart !== undefined) this.checks.restartingSeeds = this.#platform.pods.slice(0, restart.seedCount)
     const stopTraffic = this.#every(2500, () => this.checks.sendTraffic())
     const removeRule = simulation.network.links.addRule(({ from, to, carries, bytes }) => {
       if (this.sent++ !== lose) return 'pass'
       simulation.transcript.log(from, `LOSES ${bytes} B to ${to} (${carries})`)
       return 'drop'
     })
-    await STEPS[kind](this.#platform, members)
+    await STEPS[kind](this.#platform, members, restart)
     await simulation.sleep(500)
     removeRule()
     stopTraffic()

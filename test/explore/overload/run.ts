@@ -22,7 +22,7 @@ export async function runOverload(plan: Overload, transcript: TranscriptDetail =
 async function play(simulation: Simulation, plan: Overload, checks: OverloadChecks): Promise<void> {
   const random = simulation.random('overload')
   const within = (ms: number, action: () => unknown) => simulation.at(simulation.now + ms * random.fraction(), action)
-  const platform = new Platform(simulation, { isProduction: false, hasFixedSeeds: false })
+  const platform = new Platform(simulation, { isProduction: false })
   const unpicked = Array.from({ length: plan.members }, (_, number) => number)
   const pick = (): number => unpicked.splice(random.below(unpicked.length), 1)[0]!
   const turnsMs = new Map(plan.turnsMs.map((ms) => [pick(), ms]))

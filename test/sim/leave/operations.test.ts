@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { operationOf } from '../../explore/operations/plans.ts'
 import { runOperation } from '../../explore/operations/run.ts'
 
-for (const seed of [7, 8, 9, 10, 11, 12, 20]) {
+for (const seed of [7, 8, 9, 10, 11, 12, 13, 14]) {
   const plan = operationOf(seed)
   it(`${plan.kind} with ${plan.members} members keeps the promises of the docs`, async () => {
     const { problems } = await runOperation(plan)
