@@ -33,7 +33,8 @@ export class NoticeQueue<Notice> {
 
   /** Puts notices at the front of the next batch, without delivering them. */
   addFirst(notices: readonly Notice[]): void {
-    this.#waiting.unshift(...notices)
+    // One push/pull can bring more user events than a call of `unshift` can take as arguments.
+    this.#waiting = [...notices, ...this.#waiting]
   }
 
   /** Delivers the waiting notices. If a listener calls this, it does nothing: the outer call will deliver them. */
