@@ -1,10 +1,26 @@
-// Makes strings from other processes safe to print in a log or terminal. A peer's name, for example, could contain line
-// breaks, or escape sequences that move the cursor.
+// Makes strings safe to print in a log or terminal. A peer's name, for example, could contain line breaks, or escape
+// sequences that move the cursor. And a user can pass a secret key in the wrong option.
 
 /** Control characters, line and paragraph separators, marks that change the writing direction, and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu
 
+/** Matches 16 or 32 bytes in base64. Both end with padding, which sets them apart from paths and hostnames. */
+const PADDED_KEY = /(?<![a-z\d+/])(?:[a-z\d+/]{22}==|[a-z\d+/]{43}=)(?![\w+/])/i
+
+/** Matches 24 bytes in base64. They have no padding, so a path or a name of 32 characters can match too. */
+const UNPADDED_KEY = /(?<![\w+/.-])[a-z\d+/]{32}(?![\w+/.-])/i
+
 /** Replaces each unprintable character with its code, as `\u{...}`. */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => `\\u{${(character.codePointAt(0) as number).toString(16)}}`)
+}
+
+/** Returns true if the text almost certainly contains a secret key. Use this to reject a value that could be valid. */
+export function containsSecretKey(text: string): boolean {
+  return PADDED_KEY.test(text)
+}
+
+/** Returns true if the text contains anything in the form of a secret key. Use this to decide what not to print. */
+export function mayContainSecretKey(text: string): boolean {
+  return PADDED_KEY.test(text) || UNPADDED_KEY.test(text)
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { printable } from '../../../src/base/text.ts'
+import { containsSecretKey, mayContainSecretKey, printable } from '../../../src/base/text.ts'
 
 describe('printable()', () => {
   it('does not change printable text in any script', () => {
@@ -13,4 +13,15 @@ describe('printable()', () => {
     assert.equal(printable('\u2028\u202egnp\u2066\u200f'), '\\u{2028}\\u{202e}gnp\\u{2066}\\u{200f}')
     assert.equal(printable('x\ud800'), 'x\\u{d800}')
   })
+})
+
+it("paths and hostnames aren't taken for secret keys", () => {
+  for (const text of [
+    `/${'a'.repeat(31)}.json`,
+    `/${'a'.repeat(37)}/zone=eu/snapshot`,
+    `${'0f'.repeat(16)}.example.org:7946`,
+  ]) {
+    assert.ok(!mayContainSecretKey(text), text)
+  }
+  assert.ok(!containsSecretKey(`/${'a'.repeat(31)}`))
 })
