@@ -1,6 +1,7 @@
 // Simulated runs: virtual time, waiting, code that awaits promises. Also transcripts.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { runInNewContext } from 'node:vm'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { TimeoutError } from '../../../src/base/errors.ts'
 import { Simulation, SimulationError } from '../../../src/sim/simulation.ts'
@@ -167,6 +168,12 @@ describe('sim/simulation', () => {
     await assert.rejects(simulation.run(20), /soon after/)
     assert.throws(() => simulation.at(1, () => {}), { code: 'ERR_OPTIONS', option: 'atMs' })
     await assert.rejects(simulation.run(-1), { code: 'ERR_OPTIONS', option: 'ms' })
+  })
+
+  it('a rejected promise from another context fails the run too', async () => {
+    const simulation = new Simulation({ seed: 1 })
+    simulation.at(5, () => runInNewContext("Promise.reject(new Error('no file'))"))
+    await assert.rejects(simulation.run(20), /no file/)
   })
 
   it('rejects invalid times with an error that has the option and its value', async () => {
