@@ -3,18 +3,19 @@ import assert from 'node:assert/strict'
 import { afterEach, it } from 'node:test'
 import { format, inspect } from 'node:util'
 import createDebug from 'debug'
-import type { KeyringError, MembershipError, MembershipOptions } from '../../../src/index.ts'
+import type { KeyringError, MembershipError, MembershipOptions } from '../../src/index.ts'
 
 const lines: string[] = []
 const log = (...values: unknown[]): void => void lines.push(format(...values))
 const logger = { debug: log, info: log, warn: log, error: log }
 
-// rollcall checks which traces are on while it's being imported.
+// rollcall checks which traces are on while it's being imported. So this file needs a process of its own, which the files
+// in test/sim don't get.
 createDebug.log = log
 createDebug.enable('rollcall:*')
-const rollcall = await import('../../../src/index.ts')
-const { Cluster } = await import('../../../src/sim/cluster.ts')
-const { run } = await import('../../../src/cli/run.ts')
+const rollcall = await import('../../src/index.ts')
+const { Cluster } = await import('../../src/sim/cluster.ts')
+const { run } = await import('../../src/cli/run.ts')
 const { Membership } = rollcall
 
 const KEY_16 = 'q7Lm0ZxT4vRb+1sKd8WyHg=='
