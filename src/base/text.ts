@@ -7,6 +7,8 @@ const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}\u061c\u200e\u200f\u202a-\u202e\u2
 /** Matches 16 or 32 bytes in base64. Both end with padding, which sets them apart from paths and hostnames. */
 const PADDED_KEY = /(?<![a-z\d+/])(?:[a-z\d+/]{22}==|[a-z\d+/]{43}=)(?![\w+/])/i
 
+const SEPARATE_KEY = new RegExp(`(?<![_.-])${PADDED_KEY.source}(?![.-])`, 'i')
+
 /** Matches 24 bytes in base64. They have no padding, so a path or a name of 32 characters can match too. */
 const UNPADDED_KEY = /(?<![\w+/.-])[a-z\d+/]{32}(?![\w+/.-])/i
 
@@ -15,9 +17,12 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => `\\u{${(character.codePointAt(0) as number).toString(16)}}`)
 }
 
-/** Returns true if the text almost certainly contains a secret key. Use this to reject a value that could be valid. */
+/**
+ * Returns true if the text almost certainly contains a secret key. Use this to reject a value that could be valid.
+ * Base64 that's part of a longer name, as in `node-<hash>.snap`, doesn't count.
+ */
 export function containsSecretKey(text: string): boolean {
-  return PADDED_KEY.test(text)
+  return SEPARATE_KEY.test(text)
 }
 
 /** Returns true if the text contains anything in the form of a secret key. Use this to decide what not to print. */

@@ -84,6 +84,10 @@ it('no error class, warning or trace shows a secret key', async () => {
   }
 })
 
+it("a hash in a file name isn't taken for a secret key", () => {
+  assert.doesNotThrow(() => new Membership({ snapshotPath: '/data/node-1B2M2Y8AsgTpgAmY7PhCfg==.snap' }))
+})
+
 it("an error doesn't show a secret key that's malformed, or in the wrong option or argument", async () => {
   const { keyring } = new Membership()
   for (const key of [KEY_16, KEY_24, KEY_32]) {
