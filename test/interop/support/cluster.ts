@@ -139,7 +139,7 @@ export interface InteropTestOptions {
 
 /**
  * Defines a test with real processes. If it fails, it runs a second time, because timing on a busy machine can make it
- * fail. If a tool is missing, the test is skipped, or fails under CI.
+ * fail. If a tool is missing, the test is skipped, or fails under CI. A run with only skipped tests fails too.
  */
 export function interopTest(
   title: string,
