@@ -7,6 +7,7 @@ const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}\u061c\u200e\u200f\u202a-\u202e\u2
 /** Matches 16 or 32 bytes in base64. Both end with padding, which sets them apart from paths and hostnames. */
 const PADDED_KEY = /(?<![a-z\d+/])(?:[a-z\d+/]{22}==|[a-z\d+/]{43}=)(?![\w+/])/i
 
+/** Like `PADDED_KEY`, unless the base64 is part of a longer name. */
 const SEPARATE_KEY = new RegExp(`(?<![_.-])${PADDED_KEY.source}(?![.-])`, 'i')
 
 /** Matches 24 bytes in base64. They have no padding, so a path or a name of 32 characters can match too. */
