@@ -153,6 +153,20 @@ describe('a user event that a member sends right after a pause', () => {
   })
 })
 
+describe('a query that is cancelled right after a pause', () => {
+  itForEachSeed("doesn't hide the pause", { file: import.meta.url, seeds: 1 }, async (cluster) => {
+    await startIdle(cluster, 3)
+    // With such a short timeout, the timer that the pause makes late is the query's.
+    const query = cluster.member(PAUSED).serf.query('load', '', { timeoutMs: 1 })
+    cluster.pause(PAUSED)
+    await cluster.run(3_000)
+    cluster.resume(PAUSED)
+    query.cancel()
+    await cluster.run(1_000)
+    assert.equal(cluster.member(PAUSED).stats().warnings['local-pause'], 1)
+  })
+})
+
 describe('a member that is paused again and again', () => {
   itForEachSeed(
     'suspects no member, even if the pauses follow each other at once',

@@ -9,6 +9,7 @@ import { encodePayload } from '../../../../src/membership/payloads.ts'
 import type { ReceivedQuery } from '../../../../src/serf/notices.ts'
 import type { QueryRequest } from '../../../../src/serf/query/send.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
+import { Cluster } from '../../../../src/sim/cluster.ts'
 import { Address } from '../../../../src/wire/address.ts'
 
 /** Reads with `for await`. Returns the items and the error, if any. */
@@ -129,7 +130,7 @@ function setUp(hasListener = true) {
     nameAt: ({ key }: Address) => (key === '10.0.0.2:7946' ? 'old' : undefined),
   }
   const command = <Result>(call: (serf: Serf) => Result): Result => call(serf as unknown as Serf)
-  const queries = new Queries({ command, input: command, warn: () => {} })
+  const queries = new Queries({ command, warn: () => {} })
   queries.listen(hasListener ? 'load' : 'other', () => {})
   return { queries, requests, responses, cancelled }
 }
@@ -277,11 +278,11 @@ describe('queries', () => {
   it('can be aborted while they are sent', async () => {
     const control = new AbortController()
     const command = <Result>(call: (serf: Serf) => Result): Result => {
-      const result = call({ query: () => 1 } as unknown as Serf)
+      const result = call({ query: () => 1, cancelQuery: () => {} } as unknown as Serf)
       control.abort()
       return result
     }
-    const queries = new Queries({ command, input: () => {}, warn: () => {} })
+    const queries = new Queries({ command, warn: () => {} })
     assert.equal(queries.send('load', undefined, { signal: control.signal }).outcome, 'cancelled')
   })
 
@@ -307,6 +308,20 @@ describe('queries', () => {
     const { queries, cancelled } = setUp()
     queries.send('load', undefined, {}).cancel()
     assert.deepEqual(cancelled, [1])
+  })
+
+  it('can be cancelled by a task that is aborted because the instance closes', async () => {
+    await using cluster = new Cluster({ seed: 1 })
+    await cluster.start(['a'])
+    const member = cluster.member('a')
+    let query: Query | undefined
+    member.whileOwner('job', async (signal) => {
+      query = member.serf.query('load', '', { names: ['absent'], signal })
+      await query.ended
+    })
+    await cluster.until(() => query !== undefined)
+    await cluster.finish(member.destroy())
+    assert.equal(query?.outcome, 'cancelled')
   })
 
   it('end when the instance closes, and keep their responses', async () => {
@@ -359,7 +374,7 @@ describe('an incoming query', () => {
         },
       } as unknown as Serf
       const command = <Result>(call: (serf: Serf) => Result): Result => call(serf)
-      return incoming(new Queries({ command, input: command, warn: () => {} }), received()).respond('x')
+      return incoming(new Queries({ command, warn: () => {} }), received()).respond('x')
     }
     for (const error of [new ClosedError(), new TransportError('answered'), new TimeoutError('late')])
       assert.equal(respond(error), false)
