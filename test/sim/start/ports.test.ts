@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Membership } from '../../../src/membership/membership.ts'
 import { Simulation } from '../../../src/sim/simulation.ts'
+import { type Pod, World } from '../join/support.ts'
 
 const BIND = '[::]:7946-7949'
 
@@ -129,3 +130,30 @@ describe('a range of ports', () => {
     await close()
   })
 })
+
+describe('a second cluster on the machine, with its own label', () => {
+  it('starts in its own range', async () => {
+    for (const { size, isReady, warnings } of await startSecondCluster('[::]:7950-7953')) {
+      assert.deepEqual({ size, isReady, warnings }, { size: 2, isReady: true, warnings: [] })
+    }
+  })
+
+  it("doesn't start in the first one's range, and says what to do", async () => {
+    for (const { isReady, warnings } of await startSecondCluster(BIND)) {
+      assert.equal(isReady, false)
+      assert.match(warnings.join(), /give each cluster its own port range/)
+    }
+  })
+})
+
+/** Starts a cluster in the range `BIND`, and then two members of another. Returns those two after 20 seconds. */
+async function startSecondCluster(bind: string): Promise<Pod[]> {
+  const world = new World()
+  const ip = '10.0.0.1'
+  await world.finish(world.add(ip, { bind: BIND, label: 'first' }).join([ip]))
+
+  const members = [1, 2].map(() => world.add(ip, { bind, label: 'second' }))
+  for (const member of members) await world.finish(member.join([ip]))
+  await world.run(20_000)
+  return members
+}
