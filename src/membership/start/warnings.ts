@@ -20,8 +20,9 @@ export function keyringWarnings(options: ResolvedOptions, inUse: Keyring | undef
   if (comparableText(fromSecretKey) === comparableText(inUse)) return []
 
   const problem = `secretKey is ignored, because the keyring file ${keyringPath} exists and its keys differ`
-  const advice = 'After a rotation with keyring, update secretKey. To use secretKey instead, delete the file'
-  return [{ code: 'keyring-differs', message: `${problem}. ${advice}` }]
+  const ifFileIsRight = 'After a rotation with keyring, update secretKey'
+  const ifFileIsOld = 'If this member missed the rotation, or to use secretKey instead, delete the file and restart'
+  return [{ code: 'keyring-differs', message: `${problem}. ${ifFileIsRight}. ${ifFileIsOld}` }]
 }
 
 /** Returns a string for comparing keyrings. It depends on the primary key and the set of keys, not on their order. */
