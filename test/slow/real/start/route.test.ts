@@ -1,6 +1,7 @@
 // The advertised address in different networks, each set up in a network namespace.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { after, before, describe, it } from 'node:test'
 import { nodeHost } from '../../../../src/node/host.ts'
 import { routedAddresses } from '../../../../src/node/interfaces.ts'
@@ -83,6 +84,35 @@ describe('the advertised address on a machine with', { concurrency: false }, () 
   })
 })
 
+it(
+  "a cluster on one machine, set up as in the docs, survives a change of the machine's address",
+  WITH_NAMESPACES,
+  (t) => {
+    const page = readFileSync(new URL('../../../../docs/deployment/process-managers.md', import.meta.url), 'utf8')
+    const [, seed, bind] = /`SEEDS=(.+?)`\sand\s`MEMBER_BIND=(.+?)`/.exec(page) ?? assert.fail('the page has changed')
+    ip('netns', 'add', SPACE)
+    t.after(() => ip('netns', 'del', SPACE))
+    within('link', 'set', 'lo', 'up')
+    addInterface('eth0', '192.168.77.2/24')
+
+    const responses = outputOf(`
+    import { execSync } from 'node:child_process'
+    import { Membership } from ${JSON.stringify(import.meta.resolve('../../../../src/index.ts'))}
+    const members = [1, 2, 3].map(() => new Membership({ bind: '${bind}' }))
+    for (const member of members) member.onMessage('port', () => member.local.port)
+    const [first, second, late] = members
+    await first.join('${seed}')
+    await second.join('${seed}')
+
+    execSync('ip addr flush dev eth0 && ip addr add 192.168.88.2/24 dev eth0')
+    console.log(await second.send(first.local.name, 'port'))
+    await late.join('${seed}', { required: true })
+    console.log(await late.send(second.local.name, 'port'))
+    await Promise.all(members.map((member) => member.destroy()))`)
+    assert.match(responses, /7946.*7947/s)
+  },
+)
+
 /** Returns the addresses that a process in the namespace would advertise for both wildcards. */
 function reachable(): { readonly '0.0.0.0': string | undefined; readonly '::': string | undefined } {
   const host = JSON.stringify(import.meta.resolve('../../../../src/node/host.ts'))
@@ -97,9 +127,13 @@ function reachable(): { readonly '0.0.0.0': string | undefined; readonly '::': s
       choices[formatIp(wildcard)] = found && formatIp(found)
     }
     console.log(JSON.stringify(choices))`
+  return { '0.0.0.0': undefined, '::': undefined, ...JSON.parse(outputOf(source)) }
+}
+
+/** Runs a module in the namespace. */
+function outputOf(source: string): string {
   const node = [process.execPath, '--import', 'tsx', '--input-type=module', '--eval', source]
-  const text = execFileSync('ip', ['netns', 'exec', SPACE, ...node], { encoding: 'utf8' })
-  return { '0.0.0.0': undefined, '::': undefined, ...JSON.parse(text) }
+  return execFileSync('ip', ['netns', 'exec', SPACE, ...node], { encoding: 'utf8', timeout: LIMIT.timeout })
 }
 
 /** Adds a pair of interfaces. Both must be up, so that the first one is running. */

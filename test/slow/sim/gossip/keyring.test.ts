@@ -148,6 +148,26 @@ describe('keys of a running cluster', () => {
     },
   )
 
+  it('once a rotation is finished as in the docs, a new instance joins, and so does one that was down', async () => {
+    let secretKey = OLD
+    await using cluster = new Cluster({ seed: 1, options: () => ({ secretKey, keyringPath: PATH }) })
+    await cluster.start(['first', 'second', 'down'])
+    await cluster.leave('down')
+    await cluster.settle()
+
+    const { keyring } = cluster.member('first')
+    await cluster.finish(keyring.install(NEW))
+    await cluster.finish(keyring.use(NEW))
+    await cluster.finish(keyring.remove(OLD))
+
+    secretKey = NEW
+    await cluster.start(['new'])
+    await cluster.restart('down', { disk: 'lost' })
+    await cluster.settle()
+    const { keys } = await cluster.finish(keyring.list())
+    assert.deepEqual([...keys], [[formatKey(NEW), 4]])
+  })
+
   it('a single member responds to itself; after close() the calls reject', async () => {
     await forEachSeed(
       { file: import.meta.url, test: 'a single member' },
