@@ -10,8 +10,10 @@ import { Instances, textAt, until } from './instances.ts'
 import { examplesPlace } from './support.ts'
 
 const LIMIT = { timeout: 300_000 }
+const CALL_LIMIT = { timeout: 60_000 }
 /** HTTP ports. Each member listens 4,000 higher. */
 const [CALLER, FIRST, SECOND] = [3721, 3722, 3723]
+const MIB = 1_048_576
 const KEY = 'CLUSTER_KEY=T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s='
 const BROKER = codeIn('recipes/moleculer.md', 'ts', {
   // Without heartbeats, only member events can drop a node or bring it back.
@@ -22,21 +24,50 @@ const BROKER = codeIn('recipes/moleculer.md', 'ts', {
   "['10.0.0.2', '10.0.0.3']": `['127.0.0.1:${CALLER + 4000}'], bind: '127.0.0.1:' + (port + 4000), tags: { role: 'r' + port }`,
 })
 const PROGRAM = `import { createServer } from 'node:http'
-import { json } from 'node:stream/consumers'
+import { Readable } from 'node:stream'
+import { buffer, json } from 'node:stream/consumers'
 const port = Number(process.env.PORT)
 ${BROKER}
 const run = ({ params: { ms = 20, bytes } }) => broker.Promise.delay(ms).then(() => (bytes ? 'x'.repeat(bytes) : port))
-if (port !== ${CALLER}) broker.createService({ name: 'work', actions: { run } })
+const fail = ({ params: { bytes } }) => Promise.reject(new Error('x'.repeat(bytes)))
+// Moleculer splits a buffer into chunks, but not a string.
+const download = ({ params: { bytes, isText } }) => Readable.from([isText ? 'x'.repeat(bytes) : Buffer.alloc(bytes, 'x')])
+// Responds to all calls at once, after the last one has arrived.
+const waiting = []
+async function burst({ params: { index, sizes, stops } }) {
+  await new Promise((resolve) => {
+    if (waiting.push(resolve) < sizes.length) return
+    if (stops) broker.stop()
+    else respondToAll()
+  })
+  return 'x'.repeat(sizes[index])
+}
+const respondToAll = () => waiting.splice(0).forEach((resolve) => resolve())
+broker.middlewares.add({ stopping: respondToAll })
+if (port !== ${CALLER}) broker.createService({ name: 'work', actions: { run, fail, download, burst } })
+
 const workers = () => broker.registry.getActionEndpoints('work.run')?.endpoints.map(({ id }) => id).sort()
+const summarize = async (result) => (result.pipe ? (await buffer(result)).length : (result.length ?? result))
 createServer(async (request, response) => {
   if (request.url === '/ready') return response.end(String(process.pid))
   if (request.url === '/workers') return response.end(String(workers()))
-  const { count = 1, retries, ...params } = await json(request)
-  const calls = Array.from({ length: count }, () => broker.call('work.run', params, { retries }).catch(String))
+  if (request.url === '/add-service') return response.end(broker.createService({ name: 'late', actions: { run } }).name)
+  if (request.url === '/late') return response.end(String(await broker.call('late.run', {}).catch(String)))
+  if (request.url === '/buffers') {
+    gc()
+    return response.end(String(process.memoryUsage().arrayBuffers))
+  }
+  const { action = 'run', count = 1, retries, nodeID, ...params } = await json(request)
+  const calls = Array.from({ length: count }, (_, index) =>
+    broker.call('work.' + action, { ...params, index }, { retries, nodeID }).then(summarize).catch(String),
+  )
   response.end(JSON.stringify(await Promise.all(calls)))
 }).listen(port, '127.0.0.1')`
 
-const folder = await examplesPlace('moleculer@0.14')
+// Moleculer 0.15 needs Node.js 22.
+const folder = await examplesPlace(
+  Number.parseInt(process.versions.node, 10) >= 22 ? 'moleculer@0.15' : 'moleculer@0.14',
+)
 writeFileSync(join(folder, 'examples/broker.mjs'), PROGRAM)
 
 test('no call fails in a rolling restart', LIMIT, async (t) => {
@@ -63,7 +94,7 @@ test('a killed node is dropped, its calls are retried, and it comes back under i
 
 test('a node that hangs is dropped, and gets calls again when it is back', LIMIT, async (t) => {
   await startAll(t)
-  const pid = Number(await textAt(`http://127.0.0.1:${FIRST}/ready`))
+  const pid = await numberAt(FIRST, '/ready')
   const results = await underLoad({ retries: 30 }, async () => {
     process.kill(pid, 'SIGSTOP')
     await callerLists(SECOND)
@@ -74,12 +105,70 @@ test('a node that hangs is dropped, and gets calls again when it is back', LIMIT
   assert.deepEqual(new Set(await call({ count: 2 })), new Set([FIRST, SECOND]))
 })
 
-test('a burst of slow calls succeeds, and a call that is too large fails', LIMIT, async (t) => {
+test('a node that is back from a hang can call a service that started meanwhile', LIMIT, async (t) => {
+  await startAll(t)
+  const pid = await numberAt(FIRST, '/ready')
+  process.kill(pid, 'SIGSTOP')
+  await callerLists(SECOND)
+
+  await textAt(`http://127.0.0.1:${CALLER}/add-service`)
+  await wait(2000) // Moleculer delays the announcement of a new service.
+  process.kill(pid, 'SIGCONT')
+  await until('the node calls the service', async () => (await numberAt(FIRST, '/late')) === CALLER)
+})
+
+for (const fault of ['hangs', 'crashes']) {
+  test(`the packets that are queued for a node are freed if it ${fault}`, LIMIT, async (t) => {
+    const instances = await startAll(t)
+    process.kill(await numberAt(FIRST, '/ready'), 'SIGSTOP')
+    // If each batch had to time out in turn, freeing this much would take longer than `until` waits.
+    const calls = call({ nodeID: `node-${FIRST}`, count: 200, text: 'x'.repeat(MIB / 2) })
+    await until('the packets are queued', async () => (await numberAt(CALLER, '/buffers')) > 100 * MIB)
+
+    if (fault === 'crashes') await instances.kill(FIRST)
+    for (const result of await calls) assert.match(`${result}`, /RequestRejectedError|MoleculerRetryableError/)
+    await until('the packets are freed', async () => (await numberAt(CALLER, '/buffers')) < 10 * MIB)
+  })
+}
+
+test('a burst of slow calls succeeds', LIMIT, async (t) => {
   await startAll(t)
   // More calls than the handlers that a member runs at a time, and each takes longer than the timeout of `send`.
   assert.deepEqual(new Set(await call({ count: 3000, ms: 11_000 })), new Set([FIRST, SECOND]))
-  assert.match(`${await call({ bytes: 2 ** 21 })}`, /SizeError/)
-  assert.match(`${await call({ text: 'x'.repeat(2 ** 21) })}`, /SizeError/)
+})
+
+test('large packets', LIMIT, async (t) => {
+  await startAll(t)
+
+  await t.test('a call fails if its parameters or its result are too large', CALL_LIMIT, async () => {
+    assert.match(`${await call({ bytes: 2 * MIB })}`, /SizeError/)
+    assert.match(`${await call({ text: 'x'.repeat(2 * MIB) })}`, /SizeError/)
+  })
+
+  await t.test('a call fails if its error is too large', CALL_LIMIT, async () => {
+    assert.match(`${await call({ action: 'fail', bytes: 2 * MIB })}`, /SizeError/)
+  })
+
+  await t.test('a stream fails if a chunk is too large', CALL_LIMIT, async () => {
+    assert.match(`${await call({ action: 'download', bytes: 2 * MIB, isText: true })}`, /SizeError/)
+  })
+
+  await t.test('a stream of one large buffer arrives in full', CALL_LIMIT, async () => {
+    assert.deepEqual(await call({ action: 'download', bytes: 6 * MIB }), [6 * MIB])
+  })
+
+  await t.test('in a burst of results, only those that are too large fail', CALL_LIMIT, async () => {
+    const sizes = Array.from({ length: 40 }, (_, index) => (index % 5 === 4 ? 2 * MIB : 900_000))
+    const results = await call({ action: 'burst', nodeID: `node-${FIRST}`, count: sizes.length, sizes })
+    for (const [index, size] of sizes.entries())
+      assert.match(`${results[index]}`, size > MIB ? /SizeError/ : /^900000$/)
+  })
+
+  await t.test('a node that stops delivers its queued results first', CALL_LIMIT, async () => {
+    const sizes = Array(50).fill(900_000)
+    const results = await call({ action: 'burst', nodeID: `node-${FIRST}`, count: sizes.length, sizes, stops: true })
+    assert.deepEqual(results, sizes)
+  })
 })
 
 test('a second process with the id of a running node exits, and the first keeps its calls', LIMIT, async (t) => {
@@ -92,7 +181,7 @@ test('a second process with the id of a running node exits, and the first keeps 
 })
 
 async function startAll(t: TestContext): Promise<Instances> {
-  const instances = new Instances(t, folder, `${KEY} node examples/broker.mjs`)
+  const instances = new Instances(t, folder, `${KEY} node --expose-gc examples/broker.mjs`)
   await instances.start(CALLER)
   await Promise.all([instances.start(FIRST), instances.start(SECOND)])
   await callerLists(FIRST, SECOND)
@@ -104,7 +193,11 @@ async function callerLists(...ports: number[]): Promise<void> {
   await until(`the caller lists ${ids}`, async () => (await textAt(`http://127.0.0.1:${CALLER}/workers`)) === ids)
 }
 
-/** Resolves to the result of each call: the port of the worker, or an error. */
+async function numberAt(port: number, path: string): Promise<number> {
+  return Number(await textAt(`http://127.0.0.1:${port}${path}`))
+}
+
+/** Resolves to the result of each call: the port of the worker, the length of a string or stream, or an error. */
 async function call(request: object): Promise<unknown[]> {
   const response = await fetch(`http://127.0.0.1:${CALLER}`, { method: 'POST', body: JSON.stringify(request) })
   return (await response.json()) as unknown[]
