@@ -44,6 +44,8 @@ test('Express: no request fails in a rolling restart', LIMIT, async (t) => {
 test('Next.js: no request fails in a rolling restart', LIMIT, async (t) => {
   const folder = await examplesPlace('next@16', 'react@19', 'react-dom@19')
   cpSync(join(folder, 'examples/next'), folder, { recursive: true })
+  // With this option, the build also runs each route that doesn't opt out, and there's no member yet.
+  writeFileSync(join(folder, 'next.config.mjs'), 'export default { cacheComponents: true }')
   const [build = '', start = ''] = codeIn('recipes/frameworks.md#Next.js', 'sh', { 'PORT=3001 ': '' }).split('\n')
   // `npm init` sets a module type, but a Next.js app has none.
   const { code, output } = await run('sh', ['-c', `npm pkg delete type && NEXT_TELEMETRY_DISABLED=1 ${build}`], folder)
