@@ -54,7 +54,7 @@ test('Next.js: no request fails in a rolling restart', LIMIT, async (t) => {
 })
 
 test('auto-instrumentation: one trace leads from a request to the handler on each instance', LIMIT, async (t) => {
-  const folder = await examplesPlace('@opentelemetry/api@1.9', '@opentelemetry/auto-instrumentations-node@0.81')
+  const folder = await examplesPlace('@opentelemetry/api', '@opentelemetry/auto-instrumentations-node')
   const program = readFileSync(join(folder, 'examples/express.js'), 'utf8').replace('logger:', 'opentelemetry, logger:')
   writeFileSync(join(folder, 'traced.mjs'), `import * as opentelemetry from '@opentelemetry/api'\n${program}`)
   const { spans, env } = await startCollector(t)
