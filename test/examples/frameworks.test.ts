@@ -53,6 +53,21 @@ test('Next.js: no request fails in a rolling restart', LIMIT, async (t) => {
   await restartUnderLoad(t, await startAll(t, folder, start, '/members'), '/members')
 })
 
+test("Next.js: the cache handler logs the tags that it can't send after SIGTERM", LIMIT, async () => {
+  const folder = await examplesPlace('next@16', 'react@19', 'react-dom@19')
+  const handler = readFileSync(join(folder, 'examples/next-cache-handler.cjs'), 'utf8')
+  writeFileSync(join(folder, 'handler.cjs'), handler.replace('[::]:7946-7977', '127.0.0.1:0'))
+  // The event loop is empty once the member has closed.
+  const program = `
+    const handler = new (require('./handler.cjs'))({})
+    handler.revalidateTag('early').then(() => process.emit('SIGTERM'))
+    process.once('beforeExit', () => handler.revalidateTag(['posts', 'users']))`
+
+  const { code, output } = await run(process.execPath, ['-e', program], folder)
+  assert.equal(code, 0, output)
+  assert.deepEqual(output.match(/(?<=revalidation of ")\w+/g), ['posts', 'users'])
+})
+
 test('auto-instrumentation: one trace leads from a request to the handler on each instance', LIMIT, async (t) => {
   const folder = await examplesPlace('@opentelemetry/api', '@opentelemetry/auto-instrumentations-node')
   const program = readFileSync(join(folder, 'examples/express.js'), 'utf8').replace('logger:', 'opentelemetry, logger:')
