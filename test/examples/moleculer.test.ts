@@ -12,7 +12,7 @@ import { examplesPlace } from './support.ts'
 const LIMIT = { timeout: 300_000 }
 const CALL_LIMIT = { timeout: 60_000 }
 /** HTTP ports. Each member listens 4,000 higher. */
-const [CALLER, FIRST, SECOND] = [3721, 3722, 3723]
+const [CALLER, FIRST, SECOND] = [3751, 3752, 3753]
 const MIB = 1_048_576
 const KEY = 'CLUSTER_KEY=T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s='
 const BROKER = codeIn('recipes/moleculer.md', 'ts', {
@@ -173,7 +173,7 @@ test('large packets', LIMIT, async (t) => {
 
 test('a second process with the id of a running node exits, and the first keeps its calls', LIMIT, async (t) => {
   await startAll(t)
-  const command = [KEY, `ID=node-${FIRST}`, 'PORT=3724', process.execPath, 'examples/broker.mjs']
+  const command = [KEY, `ID=node-${FIRST}`, 'PORT=3754', process.execPath, 'examples/broker.mjs']
   const { code, output } = await run('env', command, folder)
   assert.equal(code, 1, output)
   assert.match(output, /NameConflictError/)
