@@ -30,6 +30,10 @@ const port = Number(process.env.PORT)
 ${BROKER}
 const run = ({ params: { ms = 20, bytes } }) => broker.Promise.delay(ms).then(() => (bytes ? 'x'.repeat(bytes) : port))
 const fail = ({ params: { bytes } }) => Promise.reject(new Error('x'.repeat(bytes)))
+function forward(context) {
+  context.meta.text = 'x'.repeat(context.params.bytes)
+  return context.call('$node.health', {}, { nodeID: context.nodeID })
+}
 // Moleculer splits a buffer into chunks, but not a string.
 const download = ({ params: { bytes, isText } }) => Readable.from([isText ? 'x'.repeat(bytes) : Buffer.alloc(bytes, 'x')])
 // Responds to all calls at once, after the last one has arrived.
@@ -44,7 +48,7 @@ async function burst({ params: { index, sizes, stops } }) {
 }
 const respondToAll = () => waiting.splice(0).forEach((resolve) => resolve())
 broker.middlewares.add({ stopping: respondToAll })
-if (port !== ${CALLER}) broker.createService({ name: 'work', actions: { run, fail, download, burst } })
+if (port !== ${CALLER}) broker.createService({ name: 'work', actions: { run, fail, forward, download, burst } })
 
 const workers = () => broker.registry.getActionEndpoints('work.run')?.endpoints.map(({ id }) => id).sort()
 const summarize = async (result) => (result.pipe ? (await buffer(result)).length : (result.length ?? result))
@@ -147,6 +151,10 @@ test('large packets', LIMIT, async (t) => {
 
   await t.test('a call fails if its error is too large', CALL_LIMIT, async () => {
     assert.match(`${await call({ action: 'fail', bytes: 2 * MIB })}`, /SizeError/)
+  })
+
+  await t.test('a call fails if its meta is too large for a nested call and for the response', CALL_LIMIT, async () => {
+    assert.match(`${await call({ action: 'forward', bytes: 2 * MIB })}`, /SizeError/)
   })
 
   await t.test('a stream fails if a chunk is too large', CALL_LIMIT, async () => {
