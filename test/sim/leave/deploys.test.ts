@@ -139,6 +139,26 @@ describe('a member that leaves', () => {
   })
 })
 
+it("D-52: a newcomer doesn't add a crashed peer that only a seed that has left still lists", async () => {
+  for (const seed of seeds(3)) {
+    const { world, pod, peers } = await start(seed)
+    const [leaver, informed] = peers as [Pod, Pod]
+    void leaver.leave()
+    await world.until(() => informed.member('web-1')?.state === 'left')
+    for (const other of [pod, ...peers]) cutOff(world, leaver, other)
+    pod.host.kill()
+    await world.until(() => informed.member(NAME)?.state === 'dead')
+    assert.equal(leaver.member(NAME)?.state, 'alive')
+
+    const newcomer = world.add('10.2.0.1')
+    const joined: string[] = []
+    newcomer.on('member-join', ({ member }) => joined.push(member.name))
+    await world.finish(newcomer.join([informed.local.address, leaver.local.address]))
+    await world.run(2000)
+    assert.deepEqual(joined.sort(), ['web-2', 'web-4', 'web-5'], `seed ${seed}`)
+  }
+})
+
 it('members that are force-replaced together run tasks twice for a while, but not for good', async (t) => {
   const overlapsMs: number[] = []
   for (const seed of seeds(3)) {
