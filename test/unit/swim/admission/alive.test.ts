@@ -181,6 +181,13 @@ describe('D-52: a member that a push/pull lists as left', () => {
     assert.equal(statusAfter(agent, alive('m6', 1, agent)), 'alive')
   })
 
+  it('takes no memory if its name is too long', () => {
+    const made = bench()
+    const oversized = row('m7', WireState.left, 3, { ...leaver, name: 'x'.repeat(60_000) })
+    made.pull(pushPull([row('m6', WireState.left, 3, leaver), oversized]))
+    assert.equal(made.swim.state.leftBeforeJoin.size, 1)
+  })
+
   it("is added if the list didn't come from a seed", () => {
     assert.equal(statusAfter(leaver, alive('m6', 3, leaver), false), 'alive')
   })
