@@ -5,6 +5,7 @@ import { describe } from 'node:test'
 import { Membership, serfOf } from '../../../src/membership/membership.ts'
 import type { MembershipOptions } from '../../../src/membership/options.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
+import { Address, parseIp } from '../../../src/wire/address.ts'
 import { withProcessId } from '../../../src/wire/messages/tags.ts'
 import { Attacker, ackPings, addressOf } from '../support/attacker.ts'
 import { itForEachSeed } from '../support/seeds.ts'
@@ -61,6 +62,20 @@ describe('a seed that leads back to the member', () => {
     await cluster.finish(earlier.join(SEEDS))
     await cluster.finish(earlier.destroy())
     await cluster.run(2000)
+
+    const member = create()
+    await cluster.finish(member.join([OWN_SEED]))
+    await cluster.until(() => member.members().length === 3, { withinMs: 5000 })
+  })
+
+  scenario("doesn't keep it alone if a balancer takes turns between it and a peer", async (cluster, create) => {
+    const { network } = cluster.simulation
+    const machineAt = network.machineAt.bind(network)
+    const own = machineAt(new Address(parseIp(OWN_SEED)!, 7946))!
+    // The connection that's being opened has been counted already.
+    const isPeersTurn = (): boolean => own.traffic.streams.dialled % 2 === 1
+    network.machineAt = (address) =>
+      machineAt(address.host === OWN_SEED && isPeersTurn() ? addressOf(cluster, 'm-1') : address)
 
     const member = create()
     await cluster.finish(member.join([OWN_SEED]))
