@@ -24,6 +24,18 @@ const KEY_32 = 'T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s='
 
 afterEach(() => assertNoKey(lines.splice(0).join('\n')))
 
+it('the trace says why a member is dead', async () => {
+  await using cluster = new Cluster({ seed: 1, options: { secretKey: KEY_32 } })
+  await cluster.start(['web', 'other', 'killed', 'unplugged'])
+  await cluster.run(5000)
+
+  cluster.crash('killed')
+  cluster.crash('unplugged', { how: 'unplugged' })
+  await cluster.until(() => cluster.allSee('killed', 'dead') && cluster.allSee('unplugged', 'dead'))
+  assert.match(lines.join('\n'), /killed: process-ended/)
+  assert.match(lines.join('\n'), /unplugged: machine-unreachable/)
+})
+
 it('no error class, warning or trace shows a secret key', async () => {
   const cluster = new Cluster({ seed: 1, options: { secretKey: [KEY_32, KEY_16], keyringPath: 'keys', logger } })
   await cluster.start(3)
