@@ -71,8 +71,6 @@ describe('a burst of user events', () => {
   it('D-87: reaches nearly all members although gossip misses many: push/pulls come earlier', async () => {
     const options = { profile: 'local', internal: { retransmitMult: 1 } } as const
     const { cluster, counts, sender } = await start(10, { options, lossRatio: 0.05 })
-    // Members that have just joined ignore the events in push/pulls (D-75).
-    await cluster.run(20_000)
     const sending = async () => {
       // More than the 512 events after which a missed one is too old.
       for (let sent = 0; sent < 1500; sent++) await sender.sendEvent('invalidate', String(sent))
@@ -87,7 +85,6 @@ describe('a burst of user events', () => {
 
   it('D-92: reaches all members by gossip alone if it needs several rounds', async () => {
     const { cluster, counts, sender } = await start(3)
-    // Members that have just joined ignore the events in push/pulls (D-75).
     for (let sent = 0; sent < 1000; sent++) void sender.sendEvent('invalidate', String(sent).padEnd(450))
     await cluster.run(15_000)
     assert.deepEqual([...counts.values()], [1000, 1000, 1000])

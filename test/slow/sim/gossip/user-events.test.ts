@@ -30,8 +30,6 @@ itForEachSeed(
   async (cluster) => {
     await cluster.start(6)
     await cluster.settle()
-    // Members that have just joined ignore the events in push/pulls (D-75).
-    await cluster.run(5_000)
     for (const from of cluster.names) {
       for (const to of cluster.names) if (from !== to) cluster.link(from, to, { lossRatio: 0.5 })
     }

@@ -1,0 +1,100 @@
+// The user events in a push/pull: those that this member lists, and what it does with a peer's list. old-events.ts
+// explains what the ages are for.
+import { encodeSerfMessage } from '../../wire/messages/serf-messages.ts'
+import type { SerfListedEvent, SerfPushPull, SerfUserEvent } from '../../wire/types.ts'
+import { queueBroadcast } from '../broadcasts.ts'
+import { UNKNOWN_SOURCE } from './event-store.ts'
+import { deliverIfNew, sendEarlyEvents, witnessEvent } from './events.ts'
+import type { EventState } from './state.ts'
+
+/** An event that's listed without an age decodes as this value, so a real age is at least 1 ms. */
+const NO_AGE = 0
+/** The highest age that fits on the wire, about 50 days. */
+const MAX_AGE_MS = 2 ** 32 - 1
+
+/** Returns the events for a push/pull that this member sends. */
+export function listEvents({ events, now }: EventState): Pick<SerfPushPull, 'events' | 'hasAges'> {
+  // Until we've found a peer, we only have early events, whose Lamport times may still change (`sendEarlyEvents`).
+  const stored = events.old.hasFoundPeer ? events.slots() : []
+
+  const listed = stored.map((slot) => ({
+    lamportTime: slot.lamportTime,
+    events: slot.events.map(({ name, payload, sentAt }) => ({ name, payload, ageMs: ageOf(sentAt, now) })),
+  }))
+  const hasAges = listed.every((slot) => slot.events.every(({ ageMs }) => ageMs !== NO_AGE))
+  return { events: listed, hasAges }
+}
+
+function ageOf(sentAt: number | undefined, now: number): number {
+  if (sentAt === undefined) return NO_AGE
+  return Math.min(Math.max(1, Math.floor(now - sentAt)), MAX_AGE_MS)
+}
+
+/**
+ * Applies the user events of a push/pull.
+ * Differs (D-32): we apply the events in order of Lamport time. Serf uses the order of its ring buffer, so newer events
+ * can come before older ones.
+ * @param clock the sender's event clock
+ * @param isJoining whether the sender joins through this member
+ */
+export function applyListedEvents(state: EventState, remote: SerfPushPull, clock: number, isJoining: boolean): void {
+  const { events, swim, outgoing, now } = state
+
+  const isFirst = !events.old.hasFoundPeer
+  if (isFirst && !listsPeer(state, remote)) return
+  if (isFirst && isNewcomer(state, remote, isJoining)) sendEarlyEvents(state, clock)
+  events.old.pushPullReceived(remote, clock)
+
+  const inOrder = remote.events.toSorted((one, other) => Number(one.lamportTime) - Number(other.lamportTime))
+  for (const slot of inOrder) {
+    for (const listed of slot.events) applyListedEvent(state, slot.lamportTime, listed, { isFirst })
+  }
+
+  // event-rate.ts counts the events since the last push/pull to detect a burst. This is a push/pull, so reset the
+  // count.
+  outgoing.recentCount = 0
+  events.reportMissing(swim.pushPullIntervalMs, now)
+}
+
+function listsPeer({ name }: EventState, remote: SerfPushPull): boolean {
+  return [...remote.statusLamportTimes.keys()].some((other) => other !== name)
+}
+
+/**
+ * Both sides may have sent events before they met in this push/pull. Only the side that's new to the cluster gossips
+ * those events now. The other side's events keep their ages, so the newcomer can tell which of them are old.
+ *
+ * Normally, the newcomer is the side that joins. But after a seed restarts, the members of the cluster join the seed,
+ * although the seed is the new one. So we also count as the newcomer if we're still searching for a cluster and the
+ * sender isn't.
+ */
+function isNewcomer({ joinState }: EventState, remote: SerfPushPull, isSenderJoining: boolean): boolean {
+  return !isSenderJoining || (joinState === 'searching' && !remote.isSearching)
+}
+
+/** @param isFirst whether this is the first push/pull that lists a peer */
+function applyListedEvent(
+  state: EventState,
+  lamportTime: SerfUserEvent['lamportTime'],
+  { name, payload, ageMs }: SerfListedEvent,
+  { isFirst }: { readonly isFirst: boolean },
+): void {
+  const { events, swim, now } = state
+
+  // Push/pulls contain neither the `coalesce` flag nor the source.
+  const event = { type: 'user-event', lamportTime, name, payload, coalesce: false, source: UNKNOWN_SOURCE } as const
+  if (!witnessEvent(state, event)) return
+
+  const sentAt = ageMs === NO_AGE ? undefined : now - ageMs
+  if (events.old.isOld(event.lamportTime, sentAt)) {
+    // After our first push/pull, an event without an age may just be one that gossip hasn't brought us yet. If we stored
+    // it as old, we'd drop it as a duplicate when it arrives by gossip, or from a peer that knows its age.
+    if (sentAt !== undefined || isFirst) events.addOld(event, sentAt)
+    return
+  }
+
+  // Normally we don't forward the event, because gossip already delivers it to all members. But gossip uses UDP, so we
+  // do forward it if some member is reachable over TCP only.
+  const outcome = deliverIfNew(state, event, sentAt)
+  if (outcome === 'new' && swim.hasTcpOnlyMembers) queueBroadcast(state, 'events', encodeSerfMessage(event))
+}
