@@ -11,6 +11,9 @@ import { checkEachStep } from './step-checks.ts'
 /** How long the cluster has been running before the operation. */
 const AGE_MS = 13_000
 const DNS_LAG_MS = 2000
+const TRAFFIC_MS = 2500
+/** A restart of all is over in a few seconds, so it gets user events more often. */
+const RESTART_EVENTS_MS = 200
 /** A run is over once nothing has been wrong for this long, which leaves time for late events and warnings. */
 const QUIET_MS = 9000
 
@@ -70,6 +73,7 @@ class OperationRun {
     const count = membersBefore(this.#plan)
     if (count === 0) return
     await simulation.finish(this.#platform.scaleTo(count))
+    for (let sent = 0; sent < (this.#plan.restart?.earlierEvents ?? 0); sent++) this.checks.sendEvent()
     await simulation.run(AGE_MS + simulation.random('age').below(1000))
     this.#platform.dnsLagMs = DNS_LAG_MS
   }
@@ -79,7 +83,10 @@ class OperationRun {
     const { kind, members, lose, restart } = this.#plan
     simulation.transcript.log('*', `${kind} begins`)
     if (restart !== undefined) this.checks.restartingSeeds = this.#platform.pods.slice(0, restart.seedCount)
-    const stopTraffic = this.#every(2500, () => this.checks.sendTraffic())
+    const stopMessages = this.#every(TRAFFIC_MS, () => this.checks.sendMessages())
+    const stopEvents = this.#every(restart === undefined ? TRAFFIC_MS : RESTART_EVENTS_MS, () =>
+      this.checks.sendEvent(),
+    )
     const removeRule = simulation.network.links.addRule(({ from, to, carries, bytes }) => {
       if (this.sent++ !== lose) return 'pass'
       simulation.transcript.log(from, `LOSES ${bytes} B to ${to} (${carries})`)
@@ -88,7 +95,8 @@ class OperationRun {
     await STEPS[kind](this.#platform, members, restart)
     await simulation.sleep(500)
     removeRule()
-    stopTraffic()
+    stopMessages()
+    stopEvents()
   }
 
   /** Returns a function that stops the calls. */

@@ -1,0 +1,88 @@
+// Checks "User events" of limits.md: an instance emits each event since its start once, and no earlier one.
+import type { Simulation } from '../../../src/sim/simulation.ts'
+import type { Instance } from './instance.ts'
+
+/** Gossip has no ages, so an instance can emit an event that's still being gossiped when it starts. */
+const GOSSIP_MS = 1000
+/** How long an event can take to get into the snapshot: a quarter second, plus the write. */
+const SNAPSHOT_MS = 300
+
+interface SentEvent {
+  readonly sender: Instance
+  /** The instances that were running when the event was sent. */
+  readonly recipients: readonly Instance[]
+  readonly emittedAt: Map<Instance, number>
+  /** When gossip began. `undefined` while the sender has no peer to gossip it to. */
+  gossipedAt: number | undefined
+}
+
+export class UserEventChecks {
+  readonly #simulation: Simulation
+  readonly #fail: (text: string) => void
+  readonly #instances: Instance[] = []
+  /** By the number that's the event's payload. */
+  readonly #sent: SentEvent[] = []
+
+  constructor(simulation: Simulation, fail: (text: string) => void) {
+    this.#simulation = simulation
+    this.#fail = fail
+  }
+
+  /** Call this before the instance joins. */
+  observe(instance: Instance): void {
+    this.#instances.push(instance)
+    instance.membership.on('user-event', ({ payload }) => this.#checkEmitted(instance, payload as number))
+    instance.membership.on('member-join', () => {
+      for (const event of this.#sent) if (event.sender === instance) event.gossipedAt ??= this.#simulation.now
+    })
+  }
+
+  /** Sends an event. The ready instances take turns. */
+  send(): void {
+    const recipients = this.#instances.filter(({ isUp, membership }) => isUp && membership.status === 'running')
+    const ready = recipients.filter(({ membership }) => membership.isReady)
+    if (ready.length === 0) return
+
+    const number = this.#sent.length
+    const sender = ready[number % ready.length]!
+    const hasPeer = sender.membership.members({ state: 'alive' }).length > 1
+    const gossipedAt = hasPeer ? this.#simulation.now : undefined
+    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt })
+    sender.log(`sends user event ${number}`)
+    void sender.membership.sendEvent('news', number)
+  }
+
+  /** Yields each instance that still has to emit an event, with the number of that event. */
+  *missing(): Generator<[Instance, number]> {
+    for (const [number, event] of this.#sent.entries()) {
+      const lacking = event.recipients.filter((instance) => instance.isUp && !event.emittedAt.has(instance))
+      if (lacking.length === 0 || isGone(event)) continue
+      for (const instance of lacking) yield [instance, number]
+    }
+  }
+
+  #checkEmitted(instance: Instance, number: number): void {
+    const event = this.#sent[number]!
+    const { now } = this.#simulation
+    if (event.emittedAt.has(instance)) this.#fail(`${instance} emits user event ${number} twice`)
+
+    const earlyMs = Math.ceil(instance.startedAt - (event.gossipedAt ?? now))
+    if (earlyMs > GOSSIP_MS && !mayCatchUp(instance, event)) {
+      this.#fail(`${instance} emits user event ${number}, which was sent ${earlyMs} ms before its start`)
+    }
+    event.emittedAt.set(instance, now)
+  }
+}
+
+/** Whether the event's sender was killed, and no instance that has the event is left to pass it on. */
+function isGone({ sender, emittedAt }: SentEvent): boolean {
+  return sender.hasCrashed && [...emittedAt.keys()].every(({ isUp }) => !isUp)
+}
+
+/** With a snapshot, an instance gets the events that its predecessor has missed, or had no time to save. */
+function mayCatchUp({ hasSnapshot, pod }: Instance, { emittedAt }: SentEvent): boolean {
+  if (!hasSnapshot) return false
+
+  const [predecessor, at] = [...emittedAt].find(([instance]) => instance.pod === pod) ?? []
+  return predecessor === undefined || (predecessor.hasCrashed && predecessor.exitedAt! - at! <= SNAPSHOT_MS)
+}
