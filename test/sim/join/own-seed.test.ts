@@ -82,6 +82,20 @@ describe('a seed that leads back to the member', () => {
     await cluster.until(() => member.members().length === 3, { withinMs: 5000 })
   })
 
+  scenario(
+    "doesn't hang its join if a balancer keeps sending it back after the first connection",
+    async (cluster, create) => {
+      const { network } = cluster.simulation
+      const machineAt = network.machineAt.bind(network)
+      const { streams } = machineAt(new Address(parseIp(OWN_SEED)!, 7946))!.traffic
+      network.machineAt = (address) =>
+        machineAt(address.host === OWN_SEED && streams.dialled === 1 ? addressOf(cluster, 'm-1') : address)
+
+      const { failed } = await cluster.finish(create().join([OWN_SEED]), { withinMs: 1000 })
+      assert.equal(failed[0]?.reason, 'no-members')
+    },
+  )
+
   scenario("isn't confused with a Serf agent that happens to list the member first", async (cluster) => {
     const member = cluster.member('m-1')
     const { address, meta, processId, vsn, incarnation } = serfOf(member)!.swim.self
