@@ -21,8 +21,7 @@ export function listEvents({ events, now }: EventState): Pick<SerfPushPull, 'eve
     lamportTime: slot.lamportTime,
     events: slot.events.map(({ name, payload, sentAt }) => ({ name, payload, ageMs: ageOf(sentAt, now) })),
   }))
-  const hasAges = listed.every((slot) => slot.events.every(({ ageMs }) => ageMs !== NO_AGE))
-  return { events: listed, hasAges }
+  return { events: listed, hasAges: !events.old.usesSerfRule }
 }
 
 function ageOf(sentAt: number | undefined, now: number): number {
