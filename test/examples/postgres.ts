@@ -1,7 +1,7 @@
 // Starts a PostgreSQL server for one test. It listens only on a Unix socket in a temporary folder.
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -13,6 +13,11 @@ export interface Postgres {
   readonly env: NodeJS.ProcessEnv
   /** Resolves to the rows, one on each line. */
   query(sql: string): Promise<string>
+  /** Stops the server abruptly, which drops its connections. */
+  stop(): Promise<unknown>
+  start(): Promise<unknown>
+  /** Suspends the server's processes, so that connections and queries hang. Resolves to a function that resumes them. */
+  freeze(): Promise<() => void>
 }
 
 export async function startPostgres(t: { after(stop: () => unknown): void }): Promise<Postgres> {
@@ -27,7 +32,22 @@ export async function startPostgres(t: { after(stop: () => unknown): void }): Pr
   const run = async (program: string, ...words: string[]): Promise<string> =>
     (await promisify(execFile)(join(bin, program), words, { ...user, env, cwd: folder })).stdout
   await run('initdb', '--username=test', '--auth=trust', '--no-sync')
-  await run('pg_ctl', 'start', '--log=log', `--options=-k ${folder} -c listen_addresses= -c fsync=off`)
-  t.after(() => run('pg_ctl', 'stop', '--mode=immediate').finally(() => rmSync(folder, { recursive: true })))
-  return { env, query: (sql) => run('psql', '--tuples-only', '--no-align', '--command', sql) }
+  const start = () => run('pg_ctl', 'start', '--log=log', `--options=-k ${folder} -c listen_addresses= -c fsync=off`)
+  const stop = () => run('pg_ctl', 'stop', '--mode=immediate')
+  await start()
+  t.after(() => stop().finally(() => rmSync(folder, { recursive: true })))
+
+  const query = (sql: string) => run('psql', '--tuples-only', '--no-align', '--command', sql)
+  const freeze = async (): Promise<() => void> => {
+    const [server = ''] = readFileSync(join(env.PGDATA, 'postmaster.pid'), 'utf8').split('\n')
+    process.kill(Number(server), 'SIGSTOP')
+    // The suspended server neither starts nor reaps a child, so this list stays valid.
+    const { stdout } = await promisify(execFile)('pgrep', ['--parent', server])
+    const children = stdout.trimEnd().split('\n').map(Number)
+    for (const pid of children) process.kill(pid, 'SIGSTOP')
+    return () => {
+      for (const pid of [...children, Number(server)]) process.kill(pid, 'SIGCONT')
+    }
+  }
+  return { env, query, stop, start, freeze }
 }

@@ -1,0 +1,89 @@
+// Finds the cluster on a LAN without any addresses, like `serf agent -discover=web`, and together with such agents:
+//
+//   await cluster.join(mdnsSeeds(cluster, 'web'))
+//
+// Anyone on the LAN can respond, so set `secretKey`. If multicast is blocked, each member runs alone. IPv4 only.
+// Needs the package multicast-dns.
+import { once } from 'node:events'
+import { BlockList } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { setTimeout } from 'node:timers/promises'
+import mdns from 'multicast-dns'
+import type { Member, Membership } from 'rollcall'
+
+const GROUP = { address: '224.0.0.251', port: 5353 }
+/** A few seeds are enough, and a flood of responses mustn't fill the memory. */
+const MAX_SEEDS = 100
+
+export function mdnsSeeds(cluster: Membership, clusterName: string): () => Promise<string[]> {
+  const service = `_serf_${clusterName}._tcp.local`
+  let responder: mdns.MulticastDNS | undefined
+  let announcedAddress: string | undefined
+  cluster.on('closed', () => responder?.destroy())
+
+  return async () => {
+    const { local } = cluster
+    const lan = subnetOf(local.host)
+
+    // Respond before we ask, so that of two members that start together, at least one finds the other.
+    if (announcedAddress !== local.address) {
+      responder?.destroy()
+      responder = respondToQueries(local, service, lan)
+      await once(responder, 'ready') // rejects if another program has taken port 5353 for itself
+      announcedAddress = local.address
+    }
+    return findMembers(local, service, lan)
+  }
+}
+
+function subnetOf(host: string): BlockList {
+  const interfaces = Object.values(networkInterfaces()).flatMap((list) => list ?? [])
+  const cidr = interfaces.find(({ address, family }) => address === host && family === 'IPv4')?.cidr
+  if (!cidr) throw new Error(`mDNS needs an IPv4 address of this machine, but this member advertises ${host}`)
+
+  const subnet = new BlockList()
+  subnet.addSubnet(host, Number(cidr.split('/')[1]))
+  return subnet
+}
+
+function respondToQueries({ host, port }: Member, service: string, lan: BlockList): mdns.MulticastDNS {
+  const name = `${host.replaceAll('.', '-')}-${port}.${service}`
+  const answers: mdns.ResponseOutgoingPacket['answers'] = [
+    { type: 'PTR', name: service, data: name },
+    { type: 'SRV', name, data: { target: name, port } },
+    { type: 'TXT', name, data: 'rollcall' }, // Serf ignores a member without one
+    { type: 'A', name, data: host },
+  ]
+
+  const responder = mdns({ bind: '0.0.0.0', interface: host })
+  responder.on('error', () => {}) // a failed bind is emitted twice, and the caller handles only the first
+  responder.on('query', ({ id, questions = [] }, sender) => {
+    if (sender.port === 0 || !lan.check(sender.address)) return // sending to port 0 would throw
+    if (questions.some((question) => question.name === service)) responder.respond({ id, answers }, sender)
+  })
+  return responder
+}
+
+async function findMembers(local: Member, service: string, lan: BlockList): Promise<string[]> {
+  const seeds = new Set([local.address])
+
+  // Responses come by unicast, so we ask from a port of our own: other processes on this machine share 5353.
+  const client = mdns({ port: 0, interface: local.host })
+  client.on('response', ({ answers = [] }, sender) => {
+    const host = answers.flatMap((record) => (record.type === 'A' ? record.data : []))[0] ?? sender.address
+    if (!lan.check(host)) return
+
+    for (const record of answers) {
+      const isMember = record.type === 'SRV' && record.name.endsWith(`.${service}`) && record.data.port > 0
+      if (isMember && seeds.size < MAX_SEEDS) seeds.add(`${host}:${record.data.port}`)
+    }
+  })
+
+  // Ask three times, because a new member that gets no response starts a cluster of its own.
+  for (let attempt = 0; attempt < 3; attempt++) {
+    client.query([{ name: service, type: 'PTR' }], GROUP)
+    await setTimeout(300)
+  }
+  client.destroy()
+  return [...seeds]
+}

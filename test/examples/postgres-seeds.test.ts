@@ -1,0 +1,177 @@
+// examples/postgres-seeds.ts, as docs/deployment/finding-seeds.md uses it, with a real PostgreSQL. Needs root.
+import assert from 'node:assert/strict'
+import { readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { before, describe, it, type TestContext } from 'node:test'
+import { setTimeout as wait } from 'node:timers/promises'
+import { lacksNamespaces } from '../interop/support/netns.ts'
+import { assertNeverAlone, Lan, type LanProcess, saveProgram, untilOneCluster } from './lan.ts'
+import { startPostgres } from './postgres.ts'
+import { examplesPlace } from './support.ts'
+
+const LIMIT = { timeout: 300_000 }
+const WAITS = /join-failed.*won't start a new cluster, because the seeds function may be failing/
+
+let program = ''
+let createTable = ''
+
+/** Creates the machines, and a database that they all reach through its Unix socket. */
+async function setUp(t: TestContext, machines: number) {
+  const lan = await Lan.create(t, machines)
+  const database = await startPostgres(t)
+  await database.query(createTable)
+
+  const { PGHOST, PGUSER, PGDATABASE } = database.env
+  const start = (machine: number, options: object = {}, env: NodeJS.ProcessEnv = {}): LanProcess =>
+    lan.startMember(machine, program, options, { PGHOST, PGUSER, PGDATABASE, ...env })
+  const rows = async (): Promise<string[]> =>
+    (await database.query('SELECT address FROM rollcall_seeds ORDER BY address')).trimEnd().split('\n')
+  return { lan, database, start, rows }
+}
+
+function assertUnaffected(members: readonly LanProcess[]): void {
+  for (const { output, isRunning, states } of members) {
+    assert.ok(isRunning)
+    assert.doesNotMatch(output, /member-dead|join-failed/)
+    assert.ok(states.slice(states.findIndex(({ isReady }) => isReady)).every(({ isReady }) => isReady))
+  }
+}
+
+// These tests mostly wait, so several run at a time.
+describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () => {
+  before(async () => {
+    const folder = await examplesPlace()
+    program = saveProgram(folder, 'A database table', 'postgres-seeds')
+    const source = readFileSync(join(folder, 'examples/postgres-seeds.ts'), 'utf8')
+    createTable = /CREATE TABLE.*?\);/s.exec(source)![0].replaceAll('//', '')
+  })
+
+  it('after an outage of over a minute, a new member finds the cluster in the expired rows', LIMIT, async (t) => {
+    const { database, start } = await setUp(t, 3)
+    const link = `${database.env.PGHOST}-link`
+    symlinkSync(database.env.PGHOST!, link)
+    const running = [1, 2].map((machine) => start(machine, {}, { PGHOST: link }))
+    await untilOneCluster(running).finally(() => rmSync(link))
+
+    // Without the link, the running members can't reconnect. So the new member is the first to reach the database.
+    await database.stop()
+    const newcomer = start(3)
+    await newcomer.prints(WAITS)
+    await wait(62_000)
+    await database.start()
+
+    await untilOneCluster([...running, newcomer])
+    assertNeverAlone(newcomer)
+    assertUnaffected(running)
+  })
+
+  it('three members that start at once form one cluster, and again on new addresses', LIMIT, async (t) => {
+    const { lan, start } = await setUp(t, 6)
+    const first = [2, 3, 1].map((machine) => start(machine))
+    await untilOneCluster(first)
+    await Promise.all(first.map((member) => member.kill()))
+    await lan.network.drop({ at: [1, 2, 3].map((machine) => lan.machine(machine)) })
+
+    const second = [6, 5, 4].map((machine) => start(machine))
+    await untilOneCluster(second)
+    await Promise.all(second.map((member) => member.leave()))
+  })
+
+  it('members wait and say why if the database is down at their start', LIMIT, async (t) => {
+    const { database, start } = await setUp(t, 3)
+    await database.stop()
+    const members = [1, 2, 3].map((machine) => start(machine))
+    await Promise.all(members.map((member) => member.prints(new RegExp(`${WAITS.source}.*ENOENT`))))
+    await wait(16_000) // longer than a member searches if its seeds are merely down
+    assert.ok(members.every(({ states }) => states.every(({ isReady }) => !isReady)))
+
+    await database.start()
+    await untilOneCluster(members)
+  })
+
+  it(
+    'while the database hangs, running members go on and can exit, and a new one says why it waits',
+    LIMIT,
+    async (t) => {
+      const { database, start } = await setUp(t, 4)
+      const [leaver, ...running] = [1, 2, 3].map((machine) => start(machine))
+      await untilOneCluster([leaver!, ...running])
+
+      const resume = await database.freeze()
+      const newcomer = start(4)
+      try {
+        await newcomer.prints(new RegExp(`${WAITS.source}.*timeout`))
+        await leaver!.leave()
+      } finally {
+        resume()
+      }
+
+      await untilOneCluster([...running, newcomer])
+      assertNeverAlone(newcomer)
+      assertUnaffected(running)
+    },
+  )
+
+  it(
+    "machines with several networks find each other, although the default route doesn't lead to their peers",
+    LIMIT,
+    async (t) => {
+      const { lan, start } = await setUp(t, 3)
+      for (const machine of [1, 2, 3]) {
+        await lan.addDeadEnd(machine, 'nat0', '10.0.2.15/24')
+        await lan.shell(machine, 'ip route add default via 10.0.2.2')
+      }
+
+      const members = [1, 2, 3].map((machine) => start(machine))
+      await untilOneCluster(members)
+      const hosts = members.map(({ states }) => states.at(-1)?.host)
+      assert.deepEqual(hosts, ['10.77.0.1', '10.77.0.2', '10.77.0.3'])
+    },
+  )
+
+  it('a member lists only the address in `bind`, or one that it advertises behind NAT', LIMIT, async (t) => {
+    const { lan, database, start, rows } = await setUp(t, 1)
+    await lan.addDeadEnd(1, 'eth1', '10.0.2.15/24')
+
+    for (const [options, expected] of [
+      [{ bind: '10.77.0.1:7946' }, ['10.77.0.1:7946']],
+      [{ bind: '127.0.0.1:7946' }, ['127.0.0.1:7946']],
+      [{ advertise: '10.77.0.200' }, ['10.77.0.200:7946']],
+      [{ advertise: '10.77.0.1' }, ['10.0.2.15:7946', '10.77.0.1:7946']],
+    ] as const) {
+      await database.query('DELETE FROM rollcall_seeds')
+      const member = start(1, options)
+      await untilOneCluster([member])
+      assert.deepEqual(await rows(), expected)
+      assert.doesNotMatch(member.output, /join-failed|message-invalid/)
+      await member.leave()
+    }
+  })
+
+  it('members without a secret key start a cluster although their machines have public addresses', LIMIT, async (t) => {
+    const { lan, database, start } = await setUp(t, 3)
+    for (const machine of [1, 2, 3]) await lan.shell(machine, `ip address add 203.0.113.${machine}/24 dev eth0`)
+    // The row of an earlier member keeps all three searching until they've tried each other's addresses.
+    await database.query("INSERT INTO rollcall_seeds VALUES ('web-production', '10.77.0.99:7946', now())")
+
+    const members = [1, 2, 3].map((machine) => start(machine, { secretKey: undefined }))
+    await untilOneCluster(members)
+    for (const { output } of members) assert.doesNotMatch(output, /rejected/)
+  })
+
+  it(
+    "instances on one machine don't meet through docker0, which leads elsewhere on other machines",
+    LIMIT,
+    async (t) => {
+      const { lan, start, rows } = await setUp(t, 2)
+      for (const machine of [1, 2]) await lan.addDeadEnd(machine, 'docker0', '172.17.0.1/16')
+
+      const options = { bind: '[::]:7946-7949' }
+      const members = [start(1, options), start(1, options)]
+      await untilOneCluster(members)
+      members.push(start(2, options), start(2, options))
+      await untilOneCluster(members)
+      assert.deepEqual(await rows(), ['10.77.0.1:7946', '10.77.0.1:7947', '10.77.0.2:7946', '10.77.0.2:7947'])
+    },
+  )
+})
