@@ -7,13 +7,13 @@
 //   CREATE TABLE rollcall_seeds (
 //     cluster text, address text, seen_at timestamptz NOT NULL, PRIMARY KEY (cluster, address)
 //   );
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { connect } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Pool } from 'pg'
 import type { Member, Membership } from 'rollcall'
 
-/** Without a secret key, a member rejects peers that come from a public address, and that would keep them unready. */
+/** Without a secret key, a public address is an invalid seed, which can make `join` reject. */
 const PRIVATE_IP = /^(10\.|172\.(1[6-9]|2\d|3[01])\.|192\.168\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd]\w\w:)/
 /** Networks inside one machine. On another machine, their addresses lead to another process, or nowhere. */
 const MACHINE_NETWORK = /^(docker|br-|veth|podman|cni|lxc|lxd|incus|virbr)/
@@ -32,10 +32,10 @@ export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: stri
     )
     const { rows } = await pool.query('SELECT address FROM rollcall_seeds WHERE cluster = $1', [clusterName])
 
-    // Delete only after we've read, because after a database outage every row is old. Members take turns calling this
-    // function, so in a large cluster the rows of running members expire too. That's fine, because one is enough.
+    // After a database outage, every row is old. So a new member tries them all, and only a ready one deletes any.
+    // In a large cluster, that includes rows of members that are waiting for their turn. But one row is enough.
     const expired = "cluster = $1 AND seen_at < now() - interval '1 minute'"
-    await pool.query(`DELETE FROM rollcall_seeds WHERE ${expired}`, [clusterName])
+    if (cluster.isReady) await pool.query(`DELETE FROM rollcall_seeds WHERE ${expired}`, [clusterName])
     return rows.map(({ address }) => address)
   }
 }
@@ -57,15 +57,16 @@ async function addressesOf(local: Member): Promise<string[]> {
   return [...addresses]
 }
 
-/** If `bind` names one address, the port is closed on loopback, and may belong to another cluster on other addresses. */
+/** If `bind` names one address, the port is free on loopback, and may belong to another cluster on other addresses. */
 async function listensEverywhere(family: 'IPv4' | 'IPv6', port: number): Promise<boolean> {
-  const socket = connect(port, family === 'IPv6' ? '::1' : '127.0.0.1')
+  const socket = createSocket(family === 'IPv6' ? 'udp6' : 'udp4')
   try {
-    await once(socket, 'connect', { signal: AbortSignal.timeout(1000) })
-    return true
-  } catch {
+    socket.bind({ address: family === 'IPv6' ? '::1' : '127.0.0.1', port, exclusive: true })
+    await once(socket, 'listening')
     return false
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EADDRINUSE'
   } finally {
-    socket.destroy()
+    socket.close()
   }
 }

@@ -19,7 +19,7 @@ const response = (address, ports) =>
     ],
   })
 const QUERY = packet.encode({ type: 'query', questions: [{ name: SERVICE, type: 'PTR' }] })
-const FORGED = [response(host, [0]), response('192.0.2.1', [7946]), response('0.0.0.0', [7946]), Buffer.alloc(0)]
+const FORGED = [response(host, [0]), response('10.0.0.1', [7946]), response('0.0.0.0', [7946]), Buffer.alloc(0)]
 
 let state = 1
 const below = (limit) => {
@@ -34,8 +34,10 @@ function mutated(bytes) {
 }
 
 const sender = createSocket('udp4').bind(0, host, () => sender.setMulticastInterface(host))
-const listener = createSocket('udp4').bind(5353, () => listener.addMembership(GROUP, host))
-let queries = 0
+const listener = createSocket('udp4').bind(5353, () => {
+  listener.addMembership(GROUP, host)
+  console.log('listening')
+})
 listener.on('message', (_, asker) => {
   if (asker.address === host) return
 
@@ -44,5 +46,5 @@ listener.on('message', (_, asker) => {
     sender.send(mutated(response(host, [1, 2])), asker.port, asker.address)
     sender.send(mutated(QUERY), 5353, GROUP)
   }
-  console.log(`attacked ${++queries} queries`)
+  console.log(`attacked ${asker.address}`)
 })

@@ -50,6 +50,7 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
     const member = lan.startMember(2, program)
     await untilOneCluster([member], 2)
     assertNeverAlone(member)
+    assert.match(member.output, /joined through 10\.77\.0\.1:7946/)
   })
 
   it('a Serf agent finds a member, at the address in `bind`', LIMIT, async (t) => {
@@ -87,21 +88,23 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
     await member.leave()
   })
 
-  it('malformed and forged packets crash no member, whether it runs or joins', LIMIT, async (t) => {
+  it('malformed and forged packets crash no member', LIMIT, async (t) => {
     const lan = await Lan.create(t, 3)
-    const running = lan.startMember(1, program)
-    await untilOneCluster([running])
-
     // No socket can send from port 0, so the firewall rewrites the port of every other packet to the responders.
     await lan.shell(3, `nft "add table ip forge; add chain ip forge out { type filter hook output priority 0; }"`)
     await lan.shell(3, 'nft "add rule ip forge out udp dport 5353 numgen inc mod 2 == 0 udp sport set 0"')
     const attacker = lan.start(3, [process.execPath, attack, lan.machine(3).host])
-    const joining = lan.startMember(2, program)
-    await attacker.prints(/attacked 10 queries/)
+    await attacker.prints(/listening/)
+
+    // While a member is alone, it reports each seed that fails.
+    const first = lan.startMember(1, program)
+    await first.prints(/join-failed.*10\.77\.0\.3:/)
+    const second = lan.startMember(2, program)
+    await attacker.prints(/attacked 10\.77\.0\.2/)
     await attacker.kill()
 
-    await untilOneCluster([running, joining])
-    assert.doesNotMatch(running.output + joining.output, /192\.0\.2\./, 'an address outside the LAN is no seed')
-    await Promise.all([running.leave(), joining.leave()])
+    await untilOneCluster([first, second])
+    assert.doesNotMatch(first.output, /10\.0\.0\.1:/, 'an address outside the LAN is no seed')
+    await Promise.all([first.leave(), second.leave()])
   })
 })

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { before, describe, it, type TestContext } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
 import { lacksNamespaces } from '../interop/support/netns.ts'
+import { until } from './instances.ts'
 import { assertNeverAlone, Lan, type LanProcess, saveProgram, untilOneCluster } from './lan.ts'
 import { startPostgres } from './postgres.ts'
 import { examplesPlace } from './support.ts'
@@ -26,7 +27,17 @@ async function setUp(t: TestContext, machines: number) {
     lan.startMember(machine, program, options, { PGHOST, PGUSER, PGDATABASE, ...env })
   const rows = async (): Promise<string[]> =>
     (await database.query('SELECT address FROM rollcall_seeds ORDER BY address')).trimEnd().split('\n')
-  return { lan, database, start, rows }
+
+  /** Starts two members, and stops the database. They can't reconnect, so their rows stay old once it's back. */
+  const startCutOffPair = async (): Promise<LanProcess[]> => {
+    const link = `${PGHOST}-link`
+    symlinkSync(PGHOST!, link)
+    const pair = [1, 2].map((machine) => start(machine, {}, { PGHOST: link }))
+    await untilOneCluster(pair).finally(() => rmSync(link))
+    await database.stop()
+    return pair
+  }
+  return { lan, database, start, rows, startCutOffPair }
 }
 
 function assertUnaffected(members: readonly LanProcess[]): void {
@@ -46,15 +57,10 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
     createTable = /CREATE TABLE.*?\);/s.exec(source)![0].replaceAll('//', '')
   })
 
-  it('after an outage of over a minute, a new member finds the cluster in the expired rows', LIMIT, async (t) => {
-    const { database, start } = await setUp(t, 3)
-    const link = `${database.env.PGHOST}-link`
-    symlinkSync(database.env.PGHOST!, link)
-    const running = [1, 2].map((machine) => start(machine, {}, { PGHOST: link }))
-    await untilOneCluster(running).finally(() => rmSync(link))
+  it('after an outage of over a minute, a new member finds the cluster in the old rows', LIMIT, async (t) => {
+    const { database, start, rows, startCutOffPair } = await setUp(t, 3)
+    const running = await startCutOffPair()
 
-    // Without the link, the running members can't reconnect. So the new member is the first to reach the database.
-    await database.stop()
     const newcomer = start(3)
     await newcomer.prints(WAITS)
     await wait(62_000)
@@ -63,6 +69,22 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
     await untilOneCluster([...running, newcomer])
     assertNeverAlone(newcomer)
     assertUnaffected(running)
+    await until('the old rows are deleted', async () => String(await rows()) === '10.77.0.3:7946')
+  })
+
+  it('a new member keeps trying the old rows if its first attempts fail', LIMIT, async (t) => {
+    const { lan, database, start, startCutOffPair } = await setUp(t, 3)
+    const running = await startCutOffPair()
+    await database.start()
+    await database.query("UPDATE rollcall_seeds SET seen_at = now() - interval '1 hour'")
+
+    await lan.shell(3, 'iptables -w -A OUTPUT -o eth0 -j REJECT')
+    const newcomer = start(3)
+    await newcomer.prints(/could not join: 10\.77\.0\.1:7946|single-member/)
+    await lan.shell(3, 'iptables -w -F OUTPUT')
+
+    await untilOneCluster([...running, newcomer])
+    assertNeverAlone(newcomer)
   })
 
   it('three members that start at once form one cluster, and again on new addresses', LIMIT, async (t) => {
@@ -97,14 +119,11 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
       const [leaver, ...running] = [1, 2, 3].map((machine) => start(machine))
       await untilOneCluster([leaver!, ...running])
 
-      const resume = await database.freeze()
+      await database.freeze()
       const newcomer = start(4)
-      try {
-        await newcomer.prints(new RegExp(`${WAITS.source}.*timeout`))
-        await leaver!.leave()
-      } finally {
-        resume()
-      }
+      await newcomer.prints(new RegExp(`${WAITS.source}.*timeout`))
+      await leaver!.leave()
+      database.resume()
 
       await untilOneCluster([...running, newcomer])
       assertNeverAlone(newcomer)
@@ -148,30 +167,29 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
     }
   })
 
-  it('members without a secret key start a cluster although their machines have public addresses', LIMIT, async (t) => {
-    const { lan, database, start } = await setUp(t, 3)
-    for (const machine of [1, 2, 3]) await lan.shell(machine, `ip address add 203.0.113.${machine}/24 dev eth0`)
-    // The row of an earlier member keeps all three searching until they've tried each other's addresses.
-    await database.query("INSERT INTO rollcall_seeds VALUES ('web-production', '10.77.0.99:7946', now())")
+  it("without a secret key, members join although their machines' public addresses change", LIMIT, async (t) => {
+    const { lan, start } = await setUp(t, 2)
+    const options = { secretKey: undefined }
+    for (const machine of [1, 2]) await lan.shell(machine, `ip address add 203.0.113.${machine}/24 dev eth0`)
+    const earlier = start(1, options)
+    await untilOneCluster([earlier])
+    await earlier.leave()
 
-    const members = [1, 2, 3].map((machine) => start(machine, { secretKey: undefined }))
-    await untilOneCluster(members)
-    for (const { output } of members) assert.doesNotMatch(output, /rejected/)
+    await lan.shell(1, 'ip address del 203.0.113.1/24 dev eth0; ip address add 203.0.113.101/24 dev eth0')
+    const first = start(1, options)
+    await untilOneCluster([first])
+    await untilOneCluster([first, start(2, options)])
   })
 
-  it(
-    "instances on one machine don't meet through docker0, which leads elsewhere on other machines",
-    LIMIT,
-    async (t) => {
-      const { lan, start, rows } = await setUp(t, 2)
-      for (const machine of [1, 2]) await lan.addDeadEnd(machine, 'docker0', '172.17.0.1/16')
+  it("instances that share machines don't list docker0, which leads elsewhere on another machine", LIMIT, async (t) => {
+    const { lan, start, rows } = await setUp(t, 2)
+    for (const machine of [1, 2]) await lan.addDeadEnd(machine, 'docker0', '172.17.0.1/16')
 
-      const options = { bind: '[::]:7946-7949' }
-      const members = [start(1, options), start(1, options)]
-      await untilOneCluster(members)
-      members.push(start(2, options), start(2, options))
-      await untilOneCluster(members)
-      assert.deepEqual(await rows(), ['10.77.0.1:7946', '10.77.0.1:7947', '10.77.0.2:7946', '10.77.0.2:7947'])
-    },
-  )
+    const options = { bind: '[::]:7946-7949' }
+    const members = [start(1, options), start(1, options)]
+    await untilOneCluster(members)
+    members.push(start(2, options), start(2, options))
+    await untilOneCluster(members)
+    assert.deepEqual(await rows(), ['10.77.0.1:7946', '10.77.0.1:7947', '10.77.0.2:7946', '10.77.0.2:7947'])
+  })
 })

@@ -16,8 +16,9 @@ export interface Postgres {
   /** Stops the server abruptly, which drops its connections. */
   stop(): Promise<unknown>
   start(): Promise<unknown>
-  /** Suspends the server's processes, so that connections and queries hang. Resolves to a function that resumes them. */
-  freeze(): Promise<() => void>
+  /** Suspends the server's processes, so that connections and queries hang. */
+  freeze(): Promise<void>
+  resume(): void
 }
 
 export async function startPostgres(t: { after(stop: () => unknown): void }): Promise<Postgres> {
@@ -35,19 +36,27 @@ export async function startPostgres(t: { after(stop: () => unknown): void }): Pr
   const start = () => run('pg_ctl', 'start', '--log=log', `--options=-k ${folder} -c listen_addresses= -c fsync=off`)
   const stop = () => run('pg_ctl', 'stop', '--mode=immediate')
   await start()
-  t.after(() => stop().finally(() => rmSync(folder, { recursive: true })))
+  const suspended: number[] = []
+  const resume = (): void => {
+    for (const pid of suspended.splice(0).reverse()) process.kill(pid, 'SIGCONT')
+  }
+  t.after(async () => {
+    resume()
+    if (existsSync(join(env.PGDATA, 'postmaster.pid'))) await stop()
+    rmSync(folder, { recursive: true })
+  })
 
   const query = (sql: string) => run('psql', '--tuples-only', '--no-align', '--command', sql)
-  const freeze = async (): Promise<() => void> => {
+  const suspend = (pid: string): void => {
+    process.kill(Number(pid), 'SIGSTOP')
+    suspended.push(Number(pid))
+  }
+  const freeze = async (): Promise<void> => {
     const [server = ''] = readFileSync(join(env.PGDATA, 'postmaster.pid'), 'utf8').split('\n')
-    process.kill(Number(server), 'SIGSTOP')
+    suspend(server)
     // The suspended server neither starts nor reaps a child, so this list stays valid.
     const { stdout } = await promisify(execFile)('pgrep', ['--parent', server])
-    const children = stdout.trimEnd().split('\n').map(Number)
-    for (const pid of children) process.kill(pid, 'SIGSTOP')
-    return () => {
-      for (const pid of [...children, Number(server)]) process.kill(pid, 'SIGCONT')
-    }
+    for (const child of stdout.trimEnd().split('\n')) suspend(child)
   }
-  return { env, query, stop, start, freeze }
+  return { env, query, stop, start, freeze, resume }
 }
