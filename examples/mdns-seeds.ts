@@ -4,6 +4,7 @@
 //
 // Anyone on the LAN can respond, so set `secretKey`. If multicast is blocked, each member runs alone. IPv4 only.
 // Needs the package multicast-dns.
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { BlockList } from 'node:net'
 import { networkInterfaces } from 'node:os'
@@ -12,8 +13,10 @@ import mdns from 'multicast-dns'
 import type { Member, Membership } from 'rollcall'
 
 const GROUP = { address: '224.0.0.251', port: 5353 }
-/** A few seeds are enough, and a flood of responses mustn't fill the memory. */
-const MAX_SEEDS = 100
+/** A flood of responses mustn't fill the memory. */
+const MAX_SEEDS = 1000
+/** A crafted packet of 64 kB takes most of a second to decode. Real ones have about 200 bytes. */
+const MAX_PACKET_BYTES = 1500
 
 export function mdnsSeeds(cluster: Membership, clusterName: string): () => Promise<string[]> {
   const service = `_serf_${clusterName}._tcp.local`
@@ -55,10 +58,9 @@ function respondToQueries({ host, port }: Member, service: string, lan: BlockLis
     { type: 'A', name, data: host },
   ]
 
-  const responder = mdns({ bind: '0.0.0.0', interface: host })
+  const responder = openSocket({ bind: '0.0.0.0', interface: host }, lan)
   responder.on('error', () => {}) // a failed bind is emitted twice, and the caller handles only the first
   responder.on('query', ({ id, questions = [] }, sender) => {
-    if (sender.port === 0 || !lan.check(sender.address)) return // sending to port 0 would throw
     if (questions.some((question) => question.name === service)) responder.respond({ id, answers }, sender)
   })
   return responder
@@ -68,15 +70,13 @@ async function findMembers(local: Member, service: string, lan: BlockList): Prom
   const seeds = new Set([local.address])
 
   // Responses come by unicast, so we ask from a port of our own: other processes on this machine share 5353.
-  const client = mdns({ port: 0, interface: local.host })
+  const client = openSocket({ port: 0, interface: local.host }, lan)
   client.on('response', ({ answers = [] }, sender) => {
-    const host = answers.flatMap((record) => (record.type === 'A' ? record.data : []))[0] ?? sender.address
-    if (!lan.check(host)) return
+    const member = answers.find((record) => record.type === 'SRV' && record.name.endsWith(`.${service}`))
+    if (member?.type !== 'SRV' || member.data.port === 0) return
 
-    for (const record of answers) {
-      const isMember = record.type === 'SRV' && record.name.endsWith(`.${service}`) && record.data.port > 0
-      if (isMember && seeds.size < MAX_SEEDS) seeds.add(`${host}:${record.data.port}`)
-    }
+    const host = answers.flatMap((record) => (record.type === 'A' ? record.data : []))[0] ?? sender.address
+    if (lan.check(host) && seeds.size < MAX_SEEDS) seeds.add(`${host}:${member.data.port}`)
   })
 
   // Ask three times, because a new member that gets no response starts a cluster of its own.
@@ -86,4 +86,16 @@ async function findMembers(local: Member, service: string, lan: BlockList): Prom
   }
   client.destroy()
   return [...seeds]
+}
+
+/** Drops packets before they're decoded if they're too long, from outside the LAN, or from port 0, where we can't send. */
+function openSocket(options: mdns.Options, lan: BlockList): mdns.MulticastDNS {
+  const socket = createSocket({ type: 'udp4', reuseAddr: true })
+  const opened = mdns({ ...options, socket })
+
+  const [decode] = socket.listeners('message')
+  socket.removeAllListeners('message').on('message', (packet, sender) => {
+    if (packet.length <= MAX_PACKET_BYTES && sender.port > 0 && lan.check(sender.address)) decode?.(packet, sender)
+  })
+  return opened
 }

@@ -9,6 +9,7 @@
 //   );
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
+import { isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Pool } from 'pg'
 import type { Member, Membership } from 'rollcall'
@@ -16,7 +17,7 @@ import type { Member, Membership } from 'rollcall'
 /** Without a secret key, a public address is an invalid seed, which can make `join` reject. */
 const PRIVATE_IP = /^(10\.|172\.(1[6-9]|2\d|3[01])\.|192\.168\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd]\w\w:)/
 /** Networks inside one machine. On another machine, their addresses lead to another process, or nowhere. */
-const MACHINE_NETWORK = /^(docker|br-|veth|podman|cni|lxc|lxd|incus|virbr)/
+const MACHINE_NETWORK = /^(docker|br-[0-9a-f]{12}$|veth|podman|cni|lxc|lxd|incus|virbr)/
 
 export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: string): () => Promise<string[]> {
   // Our queries keep a connection open. If the database drops it, a pool without this listener crashes the process.
@@ -43,25 +44,28 @@ export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: stri
 /** On a machine with several networks, a new member can't know yet which one leads to its peers. So we list them all. */
 async function addressesOf(local: Member): Promise<string[]> {
   const interfaces = Object.entries(networkInterfaces()).flatMap(([device, list = []]) =>
-    list.filter(({ internal }) => !internal).map((info) => ({ device, ...info })),
+    list.map(({ address }) => ({ device, ip: address })),
   )
-  // With `bind` on loopback, or `advertise` behind NAT, the machine's addresses aren't meant for peers.
-  if (!interfaces.some(({ address }) => address === local.host)) return [local.address]
+  const isBehindNat = !interfaces.some(({ ip }) => ip === local.host)
+  if (isBehindNat) return [local.address]
 
   const addresses = new Set([local.address])
-  for (const { device, address, family } of interfaces) {
-    if (MACHINE_NETWORK.test(device) || !PRIVATE_IP.test(address)) continue
-    if (!(await listensEverywhere(family, local.port))) continue
-    addresses.add(family === 'IPv6' ? `[${address}]:${local.port}` : `${address}:${local.port}`)
+  for (const { device, ip } of interfaces) {
+    if (MACHINE_NETWORK.test(device) || !PRIVATE_IP.test(ip)) continue
+
+    // If `bind` names one address, our port is free on the others, or belongs to another cluster there. But if it's
+    // taken on loopback too, we're listening on every address.
+    const loopback = isIPv6(ip) ? '::1' : '127.0.0.1'
+    const isListening = (await isTaken(ip, local.port)) && (await isTaken(loopback, local.port))
+    if (isListening) addresses.add(isIPv6(ip) ? `[${ip}]:${local.port}` : `${ip}:${local.port}`)
   }
   return [...addresses]
 }
 
-/** If `bind` names one address, the port is free on loopback, and may belong to another cluster on other addresses. */
-async function listensEverywhere(family: 'IPv4' | 'IPv6', port: number): Promise<boolean> {
-  const socket = createSocket(family === 'IPv6' ? 'udp6' : 'udp4')
+async function isTaken(ip: string, port: number): Promise<boolean> {
+  const socket = createSocket(isIPv6(ip) ? 'udp6' : 'udp4')
   try {
-    socket.bind({ address: family === 'IPv6' ? '::1' : '127.0.0.1', port, exclusive: true })
+    socket.bind({ address: ip, port, exclusive: true })
     await once(socket, 'listening')
     return false
   } catch (error) {

@@ -88,7 +88,7 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
     await member.leave()
   })
 
-  it('malformed and forged packets crash no member', LIMIT, async (t) => {
+  it('malformed and forged packets neither crash nor block a member', LIMIT, async (t) => {
     const lan = await Lan.create(t, 3)
     // No socket can send from port 0, so the firewall rewrites the port of every other packet to the responders.
     await lan.shell(3, `nft "add table ip forge; add chain ip forge out { type filter hook output priority 0; }"`)
@@ -105,6 +105,7 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
 
     await untilOneCluster([first, second])
     assert.doesNotMatch(first.output, /10\.0\.0\.1:/, 'an address outside the LAN is no seed')
+    assert.doesNotMatch(first.output + second.output, /local-pause/)
     await Promise.all([first.leave(), second.leave()])
   })
 })

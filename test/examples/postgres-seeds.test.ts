@@ -80,7 +80,7 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
 
     await lan.shell(3, 'iptables -w -A OUTPUT -o eth0 -j REJECT')
     const newcomer = start(3)
-    await newcomer.prints(/could not join: 10\.77\.0\.1:7946|single-member/)
+    await newcomer.prints(/could not join: 10\.77\.0\.1:7946|"isReady":true/)
     await lan.shell(3, 'iptables -w -F OUTPUT')
 
     await untilOneCluster([...running, newcomer])
@@ -147,6 +147,16 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
       assert.deepEqual(hosts, ['10.77.0.1', '10.77.0.2', '10.77.0.3'])
     },
   )
+
+  it('members that start before their network is up find each other once it is', LIMIT, async (t) => {
+    const { lan, start } = await setUp(t, 2)
+    for (const machine of [1, 2]) await lan.shell(machine, 'ip address flush dev eth0')
+    const members = [1, 2].map((machine) => start(machine))
+    await untilOneCluster(members, 1)
+
+    for (const machine of [1, 2]) await lan.shell(machine, `ip address add 10.77.0.${machine}/24 dev eth0`)
+    await untilOneCluster(members)
+  })
 
   it('a member lists only the address in `bind`, or one that it advertises behind NAT', LIMIT, async (t) => {
     const { lan, database, start, rows } = await setUp(t, 1)
