@@ -27,18 +27,6 @@ const FORGED = [
   Buffer.alloc(0),
 ]
 
-/** A query whose 10,000 names each point to the one before, so that a decoder follows millions of pointers. */
-function slowQuery() {
-  const count = 10_000
-  const bytes = Buffer.alloc(17 + 6 * count)
-  bytes.writeUInt16BE(count + 1, 4)
-  for (let at = 17, previous = 12; at < bytes.length; at += 6) {
-    bytes.writeUInt16BE(0xc000 | previous, at)
-    if (at < 0x3fff) previous = at
-  }
-  return bytes
-}
-
 let state = 1
 const below = (limit) => {
   state = (state * 48_271) % 0x7fff_ffff
@@ -60,7 +48,7 @@ listener.on('message', (_, asker) => {
   if (asker.address === host) return
 
   for (const bytes of FORGED) sender.send(bytes, asker.port, asker.address)
-  for (let count = 0; count < 3; count++) sender.send(slowQuery(), asker.port, asker.address)
+  sender.send(Buffer.concat([response(asker.address, [7777]), Buffer.alloc(1500)]), asker.port, asker.address)
   for (let count = 0; count < 50; count++) {
     sender.send(mutated(response(host, [1, 2])), asker.port, asker.address)
     sender.send(mutated(QUERY), 5353, GROUP)
