@@ -88,7 +88,7 @@ async function findMembers(local: Member, service: string, lan: BlockList): Prom
   return [...seeds]
 }
 
-/** Drops packets before they're decoded if they're too long, from outside the LAN, or from port 0, where we can't send. */
+/** Ignores packets that are too long, from outside the LAN, or from port 0, to which responding would throw. */
 function openSocket(options: mdns.Options, lan: BlockList): mdns.MulticastDNS {
   const socket = createSocket({ type: 'udp4', reuseAddr: true })
   const opened = mdns({ ...options, socket })

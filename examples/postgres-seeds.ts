@@ -41,7 +41,7 @@ export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: stri
   }
 }
 
-/** On a machine with several networks, a new member can't know yet which one leads to its peers. So we list them all. */
+/** On a machine with several networks, a new member can't know yet which one leads to its peers, so we list all. */
 async function addressesOf(local: Member): Promise<string[]> {
   const interfaces = Object.entries(networkInterfaces()).flatMap(([device, list = []]) =>
     list.map(({ address }) => ({ device, ip: address })),

@@ -1,4 +1,4 @@
-// Machines on one LAN, made of network namespaces, and the programs of docs/deployment/finding-seeds.md that run on them.
+// Machines on one LAN, made of network namespaces, that run the programs of docs/deployment/finding-seeds.md.
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

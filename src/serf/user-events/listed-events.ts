@@ -86,8 +86,8 @@ function applyListedEvent(
 
   const sentAt = ageMs === NO_AGE ? undefined : now - ageMs
   if (events.old.isOld(event.lamportTime, sentAt)) {
-    // After our first push/pull, an event without an age may just be one that gossip hasn't brought us yet. If we stored
-    // it as old, we'd drop it as a duplicate when it arrives by gossip, or from a peer that knows its age.
+    // After our first push/pull, an event without an age may just be one that gossip hasn't brought us yet. If we
+    // stored it as old, we'd drop it as a duplicate when it arrives by gossip, or from a peer that knows its age.
     if (sentAt !== undefined || isFirst) events.addOld(event, sentAt)
     return
   }
