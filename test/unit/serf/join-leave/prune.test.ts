@@ -26,6 +26,16 @@ describe('a leave intent with prune', () => {
     assert.equal(us.serf.members().length, 1)
   })
 
+  it('is newer than the time that an agent derives from a push/pull of this member', () => {
+    const { mesh, us } = withPeer()
+    mesh.feed(us, alive(3, 1), dead(2))
+    mesh.feedSerf(us, leaveIntent('ghost-2', 20))
+    mesh.call(us, (serf) => serf.forceLeave('ghost-2', true))
+    mesh.run(1000)
+    const sent = mesh.gossiped('us').find((message) => message.type === 'leave' && message.prune)
+    assert.deepEqual(sent, leaveIntent('ghost-2', 22, true))
+  })
+
   it('removes nothing if it is old', () => {
     const { mesh, us } = withPeer()
     mesh.feedSerf(us, joinIntent('ghost-2', 5))
