@@ -131,6 +131,19 @@ it('an invalid list leaves the earlier seeds in use, and starts no cluster', asy
   }
 })
 
+it('if a seeds function lists only this member and forbidden addresses, join rejects and no job runs', async () => {
+  // Without a secret key, each member may use its own public address, but not those of its peers.
+  const world = new World()
+  const addresses = ['203.0.113.1', '203.0.113.2', '203.0.113.3']
+  const pods = addresses.map((ip) => world.add(ip))
+  const error = { name: 'OptionsError', message: /outside allowedCidrs.*secretKey/ }
+  const joins = pods.map((pod) => pod.join(() => addresses))
+  await world.finish(Promise.all(joins.map((joining) => assert.rejects(joining, error))))
+
+  await world.run(60_000)
+  assert.deepEqual(pods.map(stateOf), [SEARCHING, SEARCHING, SEARCHING])
+})
+
 it('a required join passes if a seed has opened its port and started a cluster since its turn', async () => {
   const world = new World()
   await world.finish(world.add('10.1.0.2').start())
