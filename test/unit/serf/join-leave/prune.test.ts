@@ -33,7 +33,7 @@ describe('a leave intent with prune', () => {
     mesh.call(us, (serf) => serf.forceLeave('ghost-2', true))
     mesh.run(1000)
     const sent = mesh.gossiped('us').find((message) => message.type === 'leave' && message.prune)
-    assert.deepEqual(sent, leaveIntent('ghost-2', 22, true))
+    assert.deepEqual(sent, leaveIntent('ghost-2', 22, true), 'an agent would have stored 20 + 1')
   })
 
   it('removes nothing if it is old', () => {
