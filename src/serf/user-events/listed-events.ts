@@ -1,5 +1,6 @@
 // The user events in a push/pull: those that this member lists, and what it does with a peer's list. old-events.ts
 // explains what the ages are for.
+import type { PushPullSource } from '../../swim/delegate.ts'
 import { encodeSerfMessage } from '../../wire/messages/serf-messages.ts'
 import type { SerfListedEvent, SerfPushPull, SerfUserEvent } from '../../wire/types.ts'
 import { queueBroadcast } from '../broadcasts.ts'
@@ -34,9 +35,13 @@ function ageOf(sentAt: number | undefined, now: number): number {
  * Differs (D-32): we apply the events in order of Lamport time. Serf uses the order of its ring buffer, so newer events
  * can come before older ones.
  * @param clock the sender's event clock
- * @param isJoining whether the sender joins through this member
  */
-export function applyListedEvents(state: EventState, remote: SerfPushPull, clock: number, isJoining: boolean): void {
+export function applyListedEvents(
+  state: EventState,
+  remote: SerfPushPull,
+  clock: number,
+  { isJoining, listsThisProcess }: PushPullSource,
+): void {
   const { events, swim, outgoing, now } = state
 
   const isFirst = !events.old.hasFoundPeer
@@ -46,7 +51,7 @@ export function applyListedEvents(state: EventState, remote: SerfPushPull, clock
 
   const inOrder = remote.events.toSorted((one, other) => Number(one.lamportTime) - Number(other.lamportTime))
   for (const slot of inOrder) {
-    for (const listed of slot.events) applyListedEvent(state, slot.lamportTime, listed, { isFirst })
+    for (const listed of slot.events) applyListedEvent(state, slot.lamportTime, listed, { isFirst, listsThisProcess })
   }
 
   // event-rate.ts counts the events since the last push/pull to detect a burst. This is a push/pull, so reset the
@@ -76,7 +81,7 @@ function applyListedEvent(
   state: EventState,
   lamportTime: SerfUserEvent['lamportTime'],
   { name, payload, ageMs }: SerfListedEvent,
-  { isFirst }: { readonly isFirst: boolean },
+  { isFirst, listsThisProcess }: { readonly isFirst: boolean; readonly listsThisProcess: boolean },
 ): void {
   const { events, swim, now } = state
 
@@ -91,6 +96,10 @@ function applyListedEvent(
     if (sentAt !== undefined || isFirst) events.addOld(event, sentAt)
     return
   }
+
+  // A push/pull that doesn't list this process may be a recording from before our start, in which old events look new.
+  // So we treat it like gossip. If the event is new after all, a push/pull that does list this process brings it.
+  if (!listsThisProcess && events.old.mayBeOldGossip(event.lamportTime)) return
 
   // Normally we don't forward the event, because gossip already delivers it to all members. But gossip uses UDP, so we
   // do forward it if some member is reachable over TCP only.

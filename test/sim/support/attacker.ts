@@ -20,8 +20,11 @@ import { ATTACKER, PORT, VERSIONS } from './attack-packets.ts'
 export interface AttackerOptions {
   /** Called with each message of a packet that the attacker receives. */
   readonly onMessage?: (message: PacketMessage, from: Address, attacker: Attacker) => void
-  /** Returns what the attacker sends on each stream that a member opens to it. Default: it resets the stream. */
-  readonly respond?: (attacker: Attacker) => StreamMessage
+  /**
+   * Returns what the attacker sends on each stream that a member opens to it, as a message or already encoded. Default:
+   * it resets the stream.
+   */
+  readonly respond?: (attacker: Attacker) => StreamMessage | Uint8Array
 }
 
 export class Attacker {
@@ -39,7 +42,8 @@ export class Attacker {
       if (respond === undefined) return undefined
       return {
         data: () => {
-          stream.write(encodeStream(respond(attacker), { role: 'listener' }))
+          const response = respond(attacker)
+          stream.write(response instanceof Uint8Array ? response : encodeStream(response, { role: 'listener' }))
           stream.end()
         },
         closed: () => {},
@@ -47,7 +51,8 @@ export class Attacker {
     }
     const transport = await host.bind(ATTACKER, {
       packet: (bytes, from) => {
-        for (const { message } of decodePacket(bytes).messages) onMessage?.(message, from, attacker)
+        if (onMessage === undefined) return
+        for (const { message } of decodePacket(bytes).messages) onMessage(message, from, attacker)
       },
       stream: answer,
       sendFailed: () => {},

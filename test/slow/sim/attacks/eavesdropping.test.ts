@@ -1,51 +1,16 @@
 // An attacker without the secret key records all traffic, including both directions of each TCP connection.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Stream } from '../../../../src/driver/host.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { NONCE_BYTES } from '../../../../src/wire/layers/encrypt.ts'
-import type { StreamRole } from '../../../../src/wire/stream.ts'
 import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { type Recording, record } from '../../../sim/support/recording.ts'
 import { decodePacket, streamReader } from '../../../wire.ts'
 
 const secretKey = new Uint8Array(32).fill(1)
 const keyring = [secretKey]
 /** The nonce follows the version byte. On TCP, a type byte and the length come before that. */
 const NONCE_AT = { packet: 1, stream: 6 }
-
-interface Recording {
-  readonly packets: Uint8Array[]
-  /** What each side of each connection has written. */
-  readonly sides: { readonly role: StreamRole; readonly writes: Uint8Array[] }[]
-}
-
-/** Records the traffic of all members that start from now on. */
-function record({ simulation: { network } }: Cluster): Recording {
-  const recording: Recording = { packets: [], sides: [] }
-  const tap = (stream: Stream, role: StreamRole): Stream => {
-    const writes: Uint8Array[] = []
-    recording.sides.push({ role, writes })
-    const write = stream.write.bind(stream)
-    stream.write = (bytes) => {
-      writes.push(bytes.slice())
-      write(bytes)
-    }
-    return stream
-  }
-  const send = network.send.bind(network)
-  network.send = (socket, packet, ...rest) => {
-    recording.packets.push(packet.slice())
-    send(socket, packet, ...rest)
-  }
-  const bind = network.bind.bind(network)
-  network.bind = (machine, address, handlers) => {
-    const transport = bind(machine, address, { ...handlers, stream: (one) => handlers.stream(tap(one, 'listener')) })
-    const dial = transport.dial.bind(transport)
-    transport.dial = (...all) => tap(dial(...all), 'dialler')
-    return transport
-  }
-  return recording
-}
 
 /** Records a join, a `send` with its response, and the TCP pings that follow when UDP is blocked. */
 async function recordAllKinds(): Promise<Recording> {
