@@ -1,6 +1,9 @@
 // Finds the cluster through a table in your database, on any platform where instances can reach each other:
 //
+//   const cluster = new Membership({ label: 'web-production', secretKey })
 //   await cluster.join(postgresSeeds(cluster, pool, 'web-production'))
+//
+// Give each cluster its own `label`, because an old row can lead to another service.
 //
 // Create the table with your other migrations:
 //
@@ -18,10 +21,13 @@ import type { Member, Membership } from 'rollcall'
 const PRIVATE_IP = /^(10\.|172\.(1[6-9]|2\d|3[01])\.|192\.168\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|f[cd]\w\w:)/
 /** Networks inside one machine. On another machine, their addresses lead to another process, or nowhere. */
 const MACHINE_NETWORK = /^(docker|br-[0-9a-f]{12}$|veth|podman|cni|lxc|lxd|incus|virbr)/
+/** Longer than the 15 seconds for which a new member waits for its seeds, before it starts a cluster. */
+const TRY_OLD_ROWS_MS = 20_000
 
 export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: string): () => Promise<string[]> {
   // Our queries keep a connection open. If the database drops it, a pool without this listener crashes the process.
   pool.on('error', () => {})
+  let firstReadAt: number | undefined
 
   // Don't catch errors here: while this function throws, a new member waits instead of starting a second cluster.
   return async () => {
@@ -33,10 +39,14 @@ export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: stri
     )
     const { rows } = await pool.query('SELECT address FROM rollcall_seeds WHERE cluster = $1', [clusterName])
 
-    // After a database outage, every row is old. So a new member tries them all, and only a ready one deletes any.
-    // In a large cluster, that includes rows of members that are waiting for their turn. But one row is enough.
+    // After a database outage, every row is old, so a new member tries them all before it deletes any. But it can't
+    // wait until it's ready: an old address may lead to another cluster, whose rejection keeps it from getting ready.
+    firstReadAt ??= performance.now()
+    const hasTriedOldRows = cluster.isReady || performance.now() - firstReadAt > TRY_OLD_ROWS_MS
+
+    // In a large cluster, the rows of members that are waiting for their turn expire too. But one row is enough.
     const expired = "cluster = $1 AND seen_at < now() - interval '1 minute'"
-    if (cluster.isReady) await pool.query(`DELETE FROM rollcall_seeds WHERE ${expired}`, [clusterName])
+    if (hasTriedOldRows) await pool.query(`DELETE FROM rollcall_seeds WHERE ${expired}`, [clusterName])
     return rows.map(({ address }) => address)
   }
 }

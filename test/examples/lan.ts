@@ -14,8 +14,11 @@ import { until } from './instances.ts'
 
 export const SECRET_KEY = 'T9jncgl9mbLus+baTTa7q7nPSUrXwbDi2dhbtqir37s='
 
-/** Takes its options from the environment, prints each change of the member's state, and leaves on SIGTERM. */
-const OBSERVED_MEMBER = `new Membership({ ...JSON.parse(process.env.OPTIONS), logger: console })
+/**
+ * Replaces the end of the page's `new Membership(…)`. The member then takes more options from the environment, prints
+ * each change of its state, and leaves on SIGTERM.
+ */
+const OBSERVED_MEMBER = `...JSON.parse(process.env.OPTIONS), logger: console })
   process.on('SIGTERM', () => cluster.leave())
   let printed
   setInterval(() => {
@@ -37,7 +40,7 @@ export function saveProgram(folder: string, heading: string, example: string): s
 
   const path = join(folder, `with-${example}.mjs`)
   const replacements = {
-    'new Membership({ secretKey: process.env.CLUSTER_KEY })': OBSERVED_MEMBER,
+    'secretKey: process.env.CLUSTER_KEY })': OBSERVED_MEMBER,
     '-seeds.js': '-seeds.mjs',
   }
   writeFileSync(path, codeIn(`deployment/finding-seeds.md#${heading}`, 'ts', replacements))

@@ -87,6 +87,20 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
     assertNeverAlone(newcomer)
   })
 
+  it('an old row that leads to another service neither merges with it nor blocks a new cluster', LIMIT, async (t) => {
+    const { database, start, rows } = await setUp(t, 3)
+    // The other service has the same secret key, and no label. It writes the row, and then doesn't search again.
+    const other = start(1, { label: '', seedIntervalMs: 600_000 })
+    await untilOneCluster([other])
+    await database.query("UPDATE rollcall_seeds SET seen_at = now() - interval '1 day'")
+
+    const members = [2, 3].map((machine) => start(machine))
+    await members[0]!.prints(/a running seed rejected it/)
+    await untilOneCluster(members)
+    assert.ok(other.states.every(({ size }) => size === 1))
+    assert.deepEqual(await rows(), ['10.77.0.2:7946', '10.77.0.3:7946'])
+  })
+
   it('three members that start at once form one cluster, and again on new addresses', LIMIT, async (t) => {
     const { lan, start } = await setUp(t, 6)
     const first = [2, 3, 1].map((machine) => start(machine))
