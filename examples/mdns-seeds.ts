@@ -4,7 +4,7 @@
 //
 // Anyone on the LAN can respond, so set `secretKey`. If multicast is blocked, each member runs alone. IPv4 only.
 // Needs the package multicast-dns.
-import { createSocket } from 'node:dgram'
+import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { BlockList } from 'node:net'
 import { networkInterfaces } from 'node:os'
@@ -31,8 +31,11 @@ export function mdnsSeeds(cluster: Membership, clusterName: string): () => Promi
     // Respond before we ask, so that of two members that start together, at least one finds the other.
     if (announcedAddress !== local.address) {
       responder?.destroy()
-      responder = respondToQueries(local, service, lan)
-      await once(responder, 'ready') // rejects if another program has taken port 5353 for itself
+      const socket = createSocket({ type: 'udp4', reuseAddr: true })
+      responder = respondToQueries(socket, local, service, lan)
+      // Without `exclusive`, the workers of PM2 or node:cluster share one socket, and only one of them gets each query.
+      socket.bind({ port: GROUP.port, exclusive: true })
+      await once(socket, 'listening') // rejects if another program has taken port 5353 for itself
       announcedAddress = local.address
     }
     return findMembers(local, service, lan)
@@ -49,7 +52,7 @@ function subnetOf(host: string): BlockList {
   return subnet
 }
 
-function respondToQueries({ host, port }: Member, service: string, lan: BlockList): mdns.MulticastDNS {
+function respondToQueries(socket: Socket, { host, port }: Member, service: string, lan: BlockList): mdns.MulticastDNS {
   const name = `${host.replaceAll('.', '-')}-${port}.${service}`
   const answers: mdns.ResponseOutgoingPacket['answers'] = [
     { type: 'PTR', name: service, data: name },
@@ -58,8 +61,8 @@ function respondToQueries({ host, port }: Member, service: string, lan: BlockLis
     { type: 'A', name, data: host },
   ]
 
-  const responder = openSocket({ bind: '0.0.0.0', interface: host }, lan)
-  responder.on('error', () => {}) // a failed bind is emitted twice, and the caller handles only the first
+  const responder = mdnsOn(socket, { bind: false, interface: host }, lan)
+  responder.on('error', () => {}) // the caller handles a failed bind
   responder.on('query', ({ id, questions = [] }, sender) => {
     if (questions.some((question) => question.name === service)) responder.respond({ id, answers }, sender)
   })
@@ -70,7 +73,7 @@ async function findMembers(local: Member, service: string, lan: BlockList): Prom
   const seeds = new Set([local.address])
 
   // Responses come by unicast, so we ask from a port of our own: other processes on this machine share 5353.
-  const client = openSocket({ port: 0, interface: local.host }, lan)
+  const client = mdnsOn(createSocket('udp4'), { port: 0, interface: local.host }, lan)
   client.on('response', ({ answers = [] }, sender) => {
     const member = answers.find((record) => record.type === 'SRV' && record.name.endsWith(`.${service}`))
     if (member?.type !== 'SRV' || member.data.port === 0) return
@@ -89,8 +92,7 @@ async function findMembers(local: Member, service: string, lan: BlockList): Prom
 }
 
 /** Ignores packets that are too long, from outside the LAN, or from port 0, to which responding would throw. */
-function openSocket(options: mdns.Options, lan: BlockList): mdns.MulticastDNS {
-  const socket = createSocket({ type: 'udp4', reuseAddr: true })
+function mdnsOn(socket: Socket, options: mdns.Options, lan: BlockList): mdns.MulticastDNS {
   const opened = mdns({ ...options, socket })
 
   const [decode] = socket.listeners('message')

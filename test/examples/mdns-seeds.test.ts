@@ -10,6 +10,17 @@ import { examplesPlace } from './support.ts'
 
 const LIMIT = { timeout: 300_000 }
 
+/** Runs the program that's given as the argument in three workers. */
+const FORK_THREE = `const cluster = require('node:cluster')
+  cluster.setupPrimary({ exec: process.argv[1], execArgv: [] })
+  for (let count = 0; count < 3; count++) cluster.fork()`
+
+/** Sends a single query, and prints each member's port. The arguments are the program and this machine's address. */
+const QUERY_ONCE = `const [, program, host] = process.argv
+  const client = require('node:module').createRequire(program)('multicast-dns')({ port: 0, interface: host })
+  client.on('response', ({ answers }) => console.log('response from ' + answers[1].data.port))
+  client.query([{ name: '_serf_web._tcp.local', type: 'PTR' }], { address: '224.0.0.251', port: 5353 })`
+
 let program = ''
 let attack = ''
 
@@ -40,6 +51,16 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
     const second = [5, 4, 5].map((machine) => lan.startMember(machine, program, { bind: '[::]:7946-7949' }))
     await untilOneCluster(second)
     await Promise.all(second.map((member) => member.leave()))
+  })
+
+  it('each worker of node:cluster responds to a query', LIMIT, async (t) => {
+    const lan = await Lan.create(t, 2)
+    const OPTIONS = JSON.stringify({ secretKey: SECRET_KEY, bind: '[::]:7946-7949' })
+    const workers = lan.start(1, [process.execPath, '--eval', FORK_THREE, program], { OPTIONS })
+    await workers.prints(/("isReady":true,"size":3.*){3}/s)
+
+    const client = lan.start(2, [process.execPath, '--eval', QUERY_ONCE, program, lan.machine(2).host])
+    for (const port of [7946, 7947, 7948]) await client.prints(new RegExp(`response from ${port}`))
   })
 
   it('a member finds a Serf agent', LIMIT, async (t) => {
