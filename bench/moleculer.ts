@@ -6,12 +6,12 @@
 //   npm run bench -- bench/moleculer.ts --rounds 1 --only rollcall,redis-short
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { ROOT, temporaryFolder } from '../test/package/built.ts'
+import { PACKAGE, ROOT, temporaryFolder } from '../test/package/built.ts'
 
 const WORKERS = 3
 const CALLS_PER_SECOND = 100
@@ -47,7 +47,9 @@ process.on('exit', () => {
 process.on('SIGINT', () => process.exit(1))
 
 execFileSync('npm', ['install', '--silent', '--no-audit', '--prefix', place.path, 'moleculer@0.14', 'ioredis@5'])
-symlinkSync(ROOT, join(place.path, 'node_modules/rollcall')) // resolves to `dist`
+const link = join(place.path, 'node_modules', PACKAGE)
+mkdirSync(dirname(link), { recursive: true })
+symlinkSync(ROOT, link) // resolves to `dist`
 cpSync(join(ROOT, 'examples/moleculer-transporter.cjs'), join(place.path, 'transporter.cjs'))
 const require = createRequire(`${place.path}/`)
 const { ServiceBroker } = require('moleculer')

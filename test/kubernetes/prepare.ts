@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT, TARBALL } from '../package/built.ts'
+import { PACKAGE, ROOT, TARBALL } from '../package/built.ts'
 import { select } from './scenarios/index.ts'
 import { documented, instructions } from './support/documented.ts'
 
@@ -31,7 +31,7 @@ function installPackages(): void {
   run(ROOT, 'npm', 'run', 'build')
   run(ROOT, 'npm', 'pack', '--ignore-scripts', '--pack-destination', app)
   writeFileSync(join(app, 'package.json'), '{ "private": true }')
-  run(app, 'npm', 'install', '--no-audit', '--no-fund', `rollcall@file:${TARBALL}`)
+  run(app, 'npm', 'install', '--no-audit', '--no-fund', `${PACKAGE}@file:${TARBALL}`)
 }
 
 function writePrograms(): void {

@@ -2,7 +2,7 @@
 // the members send messages and user events, and run jobs (member.mjs). Needs the npm registry.
 //
 //   npm run test:upgrade -- v0.1.0                 a git ref
-//   npm run test:upgrade -- rollcall-0.1.0.tgz     a tarball, such as that of `npm pack rollcall`
+//   npm run test:upgrade -- old.tgz                a tarball, such as one that `npm pack` has downloaded
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -10,7 +10,7 @@ import { once } from 'node:events'
 import { cpSync, mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { until } from '../examples/instances.ts'
-import { ROOT, run, temporaryFolder } from '../package/built.ts'
+import { PACKAGE, ROOT, run, temporaryFolder } from '../package/built.ts'
 import { problemsOf, type Report, type TextType, type View } from './reports.ts'
 
 type Version = 'old' | 'new'
@@ -94,7 +94,8 @@ async function pack(folder: string): Promise<string> {
 async function install(version: Version, tarball: string): Promise<void> {
   const folder = join(place.path, version)
   cpSync(join(ROOT, 'test/upgrade/member.mjs'), join(folder, 'member.mjs'))
-  await shell(folder, 'npm', 'install', '--prefix', '.', `rollcall@file:${tarball}`)
+  // The old version may have had another name, so we install it under today's.
+  await shell(folder, 'npm', 'install', '--prefix', '.', `${PACKAGE}@file:${tarball}`)
 }
 
 function start(name: string, version: Version, more: object, seeds?: readonly string[]): void {

@@ -28,7 +28,7 @@ const BATCH_TURNS = 64
 export function takeTurns(turn: () => boolean): Promise<void> {
   if (IS_FAKE) {
     const hint = "install fake timers after importing it, or don't fake setImmediate"
-    return Promise.reject(new Error(`setImmediate was already faked when rollcall/sim was loaded: ${hint}`))
+    return Promise.reject(new Error(`setImmediate was already faked when the simulator was loaded: ${hint}`))
   }
 
   return new Promise((resolve, reject) => {

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { freeAddresses } from '../../../../examples/demo/ports.ts'
-import { ROOT, temporaryFolder } from '../../../package/built.ts'
+import { PACKAGE, ROOT, temporaryFolder } from '../../../package/built.ts'
 import { codeIn } from '../../../package/documented.ts'
 
 const LIMIT = { timeout: 120_000 }
@@ -29,7 +29,7 @@ describe('the complete service', LIMIT, () => {
 
   before(async () => {
     writeFileSync(join(place.path, 'service.mts'), codeIn('deployment/production.md'))
-    const paths = { rollcall: [join(ROOT, 'src/index.ts')] }
+    const paths = { [PACKAGE]: [join(ROOT, 'src/index.ts')] }
     writeFileSync(join(place.path, 'tsconfig.json'), JSON.stringify({ compilerOptions: { paths } }))
     addresses = await freeAddresses(6)
     for (const number of [0, 1]) services.push(start(number, `web-${number}`))

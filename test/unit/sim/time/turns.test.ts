@@ -70,7 +70,7 @@ describe('sim/turns', () => {
       const loaded: typeof import('../../../../src/sim/time/turns.ts') = await import(path)
       await assert.rejects(
         loaded.takeTurns(() => false),
-        /setImmediate was already faked when rollcall\/sim was loaded/,
+        /setImmediate was already faked when the simulator was loaded/,
       )
     } finally {
       Object.assign(globalThis, { setImmediate })
