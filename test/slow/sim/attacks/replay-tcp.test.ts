@@ -45,6 +45,23 @@ for (const direction of ['requests', 'responses'] as const) {
       })
     }
 
+    it('repeat a user event after a restart with snapshots, at a member that had missed it', async () => {
+      const cluster = new Cluster({ seed: SEED, options: WITH_SNAPSHOTS })
+      const recording = record(cluster)
+      await cluster.start(NAMES)
+      await cluster.run(2000)
+      cluster.crash('m-3')
+      await cluster.finish(cluster.member('m-1').sendEvent('deploy'))
+      await cluster.run(2000)
+      const recorded = await recordPushPulls(cluster, recording, direction)
+
+      for (const name of ['m-1', 'm-2']) cluster.crash(name)
+      for (const name of NAMES) await cluster.restart(name)
+
+      assert.ok((await eventsAfterReplay(cluster, recorded, 'm-3')).includes('m-3 user-event'))
+      await cluster.close()
+    })
+
     it('cause no user event after the members have restarted one by one', async () => {
       const { cluster, recording } = await startWithEvent(SETUP)
       const recorded = await recordPushPulls(cluster, recording, direction)
