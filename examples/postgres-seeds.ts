@@ -27,10 +27,19 @@ const TRY_OLD_ROWS_MS = 20_000
 export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: string): () => Promise<string[]> {
   // Our queries keep a connection open. If the database drops it, a pool without this listener crashes the process.
   pool.on('error', () => {})
-  let firstReadAt: number | undefined
+  /** When this member first read the table, since its start or the last database outage. */
+  let readingSince: number | undefined
 
-  // Don't catch errors here: while this function throws, a new member waits instead of starting a second cluster.
   return async () => {
+    try {
+      return await updateAndRead()
+    } catch (error) {
+      readingSince = undefined
+      throw error // while this function throws, a new member waits instead of starting a second cluster
+    }
+  }
+
+  async function updateAndRead(): Promise<string[]> {
     // Write before we read, so that of two members that start together, at least one sees the other.
     await pool.query(
       `INSERT INTO rollcall_seeds (cluster, address, seen_at) SELECT $1, unnest($2::text[]), now()
@@ -39,10 +48,10 @@ export function postgresSeeds(cluster: Membership, pool: Pool, clusterName: stri
     )
     const { rows } = await pool.query('SELECT address FROM rollcall_seeds WHERE cluster = $1', [clusterName])
 
-    // After a database outage, every row is old, so a new member tries them all before it deletes any. But it can't
-    // wait until it's ready: an old address may lead to another cluster, whose rejection keeps it from getting ready.
-    firstReadAt ??= performance.now()
-    const hasTriedOldRows = cluster.isReady || performance.now() - firstReadAt > TRY_OLD_ROWS_MS
+    // After a database outage, every row is old, so a new member tries them all before it deletes any. But an old
+    // address may lead to another cluster, whose rejection keeps this member from getting ready, so we limit the time.
+    readingSince ??= performance.now()
+    const hasTriedOldRows = cluster.isReady || performance.now() - readingSince > TRY_OLD_ROWS_MS
 
     // In a large cluster, the rows of members that are waiting for their turn expire too. But one row is enough.
     const expired = "cluster = $1 AND seen_at < now() - interval '1 minute'"

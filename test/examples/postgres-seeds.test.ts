@@ -101,6 +101,29 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
     assert.deepEqual(await rows(), ['10.77.0.2:7946', '10.77.0.3:7946'])
   })
 
+  it("a member that the cluster rejects doesn't delete the cluster's rows right after an outage", LIMIT, async (t) => {
+    const { database, start, rows, startCutOffPair } = await setUp(t, 3)
+    await startCutOffPair()
+    await database.start()
+    await database.query("UPDATE rollcall_seeds SET seen_at = now() + interval '1 hour'")
+    const rejected = start(3, { label: 'wrong' })
+    await rejected.prints(/a running seed rejected it/)
+    await wait(20_000) // from now on, this member deletes expired rows
+
+    // Without its table, each query fails as in an outage, but we can still make the rows old.
+    await database.query('ALTER TABLE rollcall_seeds RENAME TO hidden')
+    await rejected.prints(WAITS)
+    await database.query("UPDATE hidden SET seen_at = now() - interval '1 hour'")
+    await database.query('ALTER TABLE hidden RENAME TO rollcall_seeds')
+
+    const lastWrite = () => database.query('SELECT max(seen_at) FROM rollcall_seeds')
+    for (let writes = 0; writes < 2; writes++) {
+      const before = await lastWrite()
+      await until('the member writes its row', async () => (await lastWrite()) !== before)
+    }
+    assert.deepEqual(await rows(), ['10.77.0.1:7946', '10.77.0.2:7946', '10.77.0.3:7946'])
+  })
+
   it('three members that start at once form one cluster, and again on new addresses', LIMIT, async (t) => {
     const { lan, start } = await setUp(t, 6)
     const first = [2, 3, 1].map((machine) => start(machine))
