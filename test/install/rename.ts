@@ -40,9 +40,10 @@ function nameFrom(args: readonly string[]): string {
 
   const invalid = `${JSON.stringify(name)} isn't a valid package name`
   if (!VALID_NAME.test(name)) {
-    fail(`${invalid}. Use name or @scope/name, with lowercase letters and digits, and after the first also - . _`)
+    fail(`${invalid}. Use name or @scope/name, where each part starts with a-z or 0-9, and may also contain - . _`)
   }
-  if (name.length > MAX_NAME_LENGTH) fail(`${invalid}: it has ${name.length} characters, of at most ${MAX_NAME_LENGTH}`)
+  if (name.length > MAX_NAME_LENGTH)
+    fail(`${invalid}: it has ${name.length} characters, and the limit is ${MAX_NAME_LENGTH}`)
   if (isBuiltin(name) || RESERVED_NAMES.includes(name)) fail(`${invalid}: Node.js or npm reserves it`)
   return name
 }
@@ -56,7 +57,7 @@ async function readCommittedFiles(): Promise<Map<string, string>> {
   return new Map(paths.map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]))
 }
 
-/** With the name of a package that we import, such as a dependency, the two couldn't be told apart any more. */
+/** If we took the name of a package that we import, such as a dependency, a later rename would replace both. */
 function refuseIfInUse(name: string): void {
   for (const [path, text] of files) {
     if (mentionsOf(name, path).test(text)) fail(`${path} already uses "${name}" for something else. Pick another name`)
