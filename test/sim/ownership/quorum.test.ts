@@ -1,0 +1,190 @@
+// The check with which a member finds out that it has lost its quorum (src/membership/ownership/quorum.ts).
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { Cluster, SimMemberOptions } from '../../../src/sim/cluster.ts'
+import { partitionOf } from '../../explore/quorum/plans.ts'
+import { runPartition } from '../../explore/quorum/run.ts'
+import { itForEachSeed } from '../support/seeds.ts'
+
+describe('a minority with expectedMembers', () => {
+  // Without the check, each of these trials fails.
+  for (const seed of [10, 14, 24]) {
+    it(`stops, and stays stopped while the majority goes on: npm run explore -- --quorum --seed ${seed}`, async () => {
+      const { problems } = await runPartition(partitionOf(seed))
+      assert.deepEqual(problems, [])
+    })
+  }
+
+  itWithQuorum('two of 30 stop within 8 seconds, send little, and resume soon after the heal', 30, async (cluster) => {
+    const minority = ['m-1', 'm-2']
+    cutOff(cluster, minority)
+    await cluster.run(8000)
+    assert.deepEqual(withKeys(cluster, minority), [])
+
+    const { packets, dials } = await sentWithin(cluster, 'm-1', 10_000)
+    assert.ok(packets < 500 && dials < 120, `${packets} packets and ${dials} connections in 10 s`)
+
+    cluster.heal()
+    await cluster.until(() => withKeys(cluster, minority).length === 2, { withinMs: 1600 })
+  })
+
+  itWithQuorum('stops pinging its peers once they are dead', 3, async (cluster) => {
+    cutOff(cluster, ['m-1'])
+    await cluster.run(120_000)
+
+    const { packets } = await sentWithin(cluster, 'm-1', 10_000)
+    assert.ok(packets < 25, `${packets} packets in 10 s`)
+  })
+
+  itWithQuorum('warns that its peers do not respond, although members() lists them', 5, async (cluster) => {
+    await cluster.run(20_000)
+    const member = cluster.member('m-1')
+    const messages: string[] = []
+    member.on('warning', ({ code, message }) => code === 'owners-unknown' && messages.push(message))
+
+    for (const peer of cluster.names.slice(1)) cluster.cut('m-1', peer, { isOneWay: true })
+    await cluster.until(() => member.owners('key').length === 0 && messages.length > 0)
+
+    assert.match(messages[0]!, /only 1 of 5 members with its role respond, .* peers that don't respond to its pings$/)
+    assert.equal(member.members().length, 5)
+  })
+
+  itWithQuorum('does not take its keys back when it hears from one peer during the check', 10, async (cluster) => {
+    cutOff(cluster, ['m-1'])
+    await cluster.until(() => withKeys(cluster, ['m-1']).length === 0)
+
+    cluster.heal()
+    cutOff(cluster, ['m-1', 'm-2'])
+    await cluster.finish(cluster.member('m-2').serf.ping('m-1'))
+
+    assert.equal(await shareWithKeys(cluster, ['m-1'], 5000), 0)
+  })
+
+  itWithQuorum('does not count peers that it hears from, but cannot reach', 3, async (cluster) => {
+    const peers = ['m-2', 'm-3']
+    for (const peer of peers) cluster.cut('m-1', peer, { isOneWay: true })
+    await cluster.run(4500)
+
+    // New tags come with a higher incarnation, which ends a suspicion.
+    for (const peer of peers) void cluster.member(peer).setTags({ load: 'high' })
+
+    assert.equal(await shareWithKeys(cluster, ['m-1'], 10_000), 0)
+  })
+})
+
+describe('a majority with expectedMembers', () => {
+  itWithQuorum('pings nobody while probes succeed, and only a few peers after one fails', 30, async (cluster) => {
+    const usual = await packetsOfBusiest(cluster, 1000)
+    assert.ok(usual < 10, `${usual} packets in 1 s`)
+
+    cluster.pause('m-30')
+    for (let elapsedMs = 0; elapsedMs < 4000; elapsedMs += 100) {
+      const packets = await packetsOfBusiest(cluster, 100)
+      assert.ok(packets < 25, `${packets} packets in 100 ms`)
+    }
+  })
+
+  itWithQuorum('keeps its keys if just under half fail', 5, async (cluster) => {
+    for (const name of ['m-4', 'm-5']) cluster.crash(name, { how: 'unplugged' })
+    assert.equal(await shareWithKeys(cluster, cluster.names, 20_000), 1)
+  })
+
+  itWithQuorum('counts late acks, and so mostly keeps its keys with round trips of 3 s', 5, async (cluster) => {
+    cluster.links({ latencyMs: 1500 })
+    const share = await shareWithKeys(cluster, cluster.names, 60_000)
+    assert.ok(share > 0.8, `members had keys for ${share} of the time`)
+  })
+
+  itWithQuorum('counts peers that it reaches only over TCP or through helpers', 5, async (cluster) => {
+    for (const peer of ['m-2', 'm-3']) cluster.cut('m-1', peer, { kind: 'packets' })
+    cluster.pause('m-5')
+    assert.equal(await shareWithKeys(cluster, ['m-1'], 15_000), 1)
+  })
+
+  itWithQuorum('counts a silent peer as soon as it has restarted', 3, async (cluster) => {
+    for (const name of ['m-2', 'm-3']) cluster.crash(name, { how: 'unplugged' })
+    await cluster.run(5000)
+
+    await cluster.restart('m-2')
+    await cluster.until(() => withKeys(cluster, ['m-1']).length === 1, { withinMs: 20 })
+  })
+
+  itWithQuorum('leaves a blocked peer alone, because it does not need its ack', 3, async (cluster) => {
+    cluster.pause('m-3')
+    // The probes alone open up to one connection a second.
+    const { dials } = await sentWithin(cluster, 'm-1', 20_000)
+    assert.ok(dials <= 25, `${dials} connections in 20 s`)
+  })
+
+  itWithQuorum('resumes if only some of its silent peers come back', 21, async (cluster) => {
+    cutOff(cluster, ['m-1'])
+    await cluster.run(6000)
+
+    for (const name of cluster.names.slice(-9)) cluster.pause(name)
+    cluster.heal()
+    await cluster.until(() => withKeys(cluster, ['m-1']).length === 1, { withinMs: 3100 })
+  })
+
+  itWithQuorum('resumes after a pause, although a blocked peer never acked an earlier check', 30, async (cluster) => {
+    const running = cluster.names.slice(2)
+    for (const name of ['m-1', 'm-2']) cluster.pause(name)
+    await cluster.run(10_000)
+
+    for (const name of running) cluster.pause(name)
+    await cluster.run(4000)
+    assert.deepEqual(withKeys(cluster, running), [])
+
+    for (const name of running) cluster.resume(name)
+    await cluster.until(() => withKeys(cluster, running).length === running.length, { withinMs: 3000 })
+  })
+})
+
+/** Declares a test with `size` members that have settled. `maxPauseMs` keeps a blocked peer listed for 20 s. */
+function itWithQuorum(title: string, size: number, run: (cluster: Cluster) => Promise<void>): void {
+  const options: SimMemberOptions = { expectedMembers: size, maxPauseMs: 20_000 }
+  itForEachSeed(title, { file: import.meta.url, seeds: 1, checked: 0, options }, async (cluster) => {
+    await cluster.start(size)
+    await cluster.settle()
+    await cluster.run(10_000)
+    await run(cluster)
+  })
+}
+
+function cutOff(cluster: Cluster, minority: readonly string[]): void {
+  cluster.partition([minority, cluster.names.filter((name) => !minority.includes(name))])
+}
+
+function withKeys(cluster: Cluster, names: readonly string[]): string[] {
+  return names.filter((name) => cluster.member(name).stats().ownsKeys)
+}
+
+/** Runs the cluster, and returns the share of that time in which these members owned keys, from 0 to 1. */
+async function shareWithKeys(cluster: Cluster, names: readonly string[], ms: number): Promise<number> {
+  const steps = ms / 100
+  let count = 0
+  for (let step = 0; step < steps; step++) {
+    count += withKeys(cluster, names).length
+    await cluster.run(100)
+  }
+  return count / (steps * names.length)
+}
+
+function sentBy(cluster: Cluster, name: string) {
+  const { sent, streams } = cluster.host(name).machine.traffic
+  return { packets: sent.packets, dials: streams.dialled }
+}
+
+/** Runs the cluster, and returns what a member has sent meanwhile. */
+async function sentWithin(cluster: Cluster, name: string, ms: number) {
+  const before = sentBy(cluster, name)
+  await cluster.run(ms)
+  const after = sentBy(cluster, name)
+  return { packets: after.packets - before.packets, dials: after.dials - before.dials }
+}
+
+/** Runs the cluster, and returns the most packets that any member has sent meanwhile. */
+async function packetsOfBusiest(cluster: Cluster, ms: number): Promise<number> {
+  const before = cluster.names.map((name) => sentBy(cluster, name).packets)
+  await cluster.run(ms)
+  return Math.max(...cluster.names.map((name, index) => sentBy(cluster, name).packets - before[index]!))
+}
