@@ -3,7 +3,7 @@ import type { Cluster } from '../../../src/sim/cluster.ts'
 import type { Problem } from '../operations/problems.ts'
 import type { Side } from './plans.ts'
 
-/** A worker of the minority owns no keys this long after the partition began, or after its own start if that's later. */
+/** A worker of the minority owns no keys this long after the partition began, or after its own later start. */
 const STOP_WITHIN = 15
 /** A worker that starts in the majority owns keys after this long. */
 const START_WITHIN = 10
