@@ -74,8 +74,12 @@ describe('a minority with expectedMembers', () => {
 
 describe('a majority with expectedMembers', () => {
   itWithQuorum('pings nobody while probes succeed, and only a few peers after one fails', 30, async (cluster) => {
-    const usual = await packetsOfBusiest(cluster, 1000)
-    assert.ok(usual < 10, `${usual} packets in 1 s`)
+    // On average, a member sends one probe and one ack a second.
+    const totalPackets = (): number => cluster.names.reduce((sum, name) => sum + sentBy(cluster, name).packets, 0)
+    const before = totalPackets()
+    await cluster.run(10_000)
+    const rate = (totalPackets() - before) / cluster.names.length / 10
+    assert.ok(rate < 2.1, `${rate} packets a second`)
 
     cluster.pause('m-30')
     for (let elapsedMs = 0; elapsedMs < 4000; elapsedMs += 100) {
