@@ -4,10 +4,12 @@ import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
-import { Address, parseIp } from '../../../src/wire/address.ts'
+import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
 
 /** With these options, a member opens connections only to its seeds, and to the four peers that watch it. */
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
+
+const CLOSED_PORT = 1
 
 export interface Pod extends Membership {
   readonly host: SimHost
@@ -17,6 +19,10 @@ export interface Pod extends Membership {
 }
 
 export class World extends Cluster {
+  /** Whether a firewall rejects TCP and UDP from one machine to another. Both have to exist (`machineAt`). */
+  rejects: (fromIp: string, toIp: string) => boolean = () => false
+  /** Addresses at which each machine reaches itself: Debian's address for its own name, and any that a test adds. */
+  readonly loopbackIps = new Set(['127.0.1.1'])
   readonly #machines = new Map<string, Machine>()
 
   constructor(seed = 1, transcript: TranscriptDetail = 'off') {
@@ -46,8 +52,10 @@ export class World extends Cluster {
       const dial = transport.dial.bind(transport)
       transport.dial = (to, streamHandlers) => {
         dialled.push(to.key)
-        return dial(to, streamHandlers)
+        return dial(this.#route(ip, to), streamHandlers)
       }
+      const send = transport.send.bind(transport)
+      transport.send = (packet, to, refused) => send(packet, this.#route(ip, to), refused)
       return transport
     }
     const member = new Membership({ bind: `${ip}:7946`, host, ...options })
@@ -69,6 +77,17 @@ export class World extends Cluster {
       name,
       ips.map((ip) => parseIp(ip) as Uint8Array),
     )
+  }
+
+  /** The simulator has neither loopback nor a firewall that rejects, so we imitate them by changing the target. */
+  #route(fromIp: string, to: Address): Address {
+    if (this.loopbackIps.has(to.host)) {
+      const { ip, sockets } = this.machineAt(fromIp)
+      const socket = sockets.get(to.port)
+      const isListening = socket !== undefined && isWildcard(socket.local.ip)
+      return new Address(ip, isListening ? to.port : CLOSED_PORT)
+    }
+    return to.host !== fromIp && this.rejects(fromIp, to.host) ? new Address(to.ip, CLOSED_PORT) : to
   }
 }
 

@@ -1,0 +1,85 @@
+// Decides when the seeds deserve a `join-failed` warning. join-warnings.ts has the texts, and join-api.ts the terms.
+//
+// After each round in the background, the first matching row wins:
+//
+//   bootstrap.ts has refused to start a cluster                                warn, and say why
+//   every seed has failed, and this member knows no other member               warn
+//   a seed elsewhere has failed, and all known members are on this machine     warn, except in the first 15 s
+//   otherwise                                                                  don't warn
+//
+// Members that are dead or have left count as known. A member that has been in touch with another machine needs no
+// warning: the seeds may have been restarted or removed on purpose, and member events have reported the lost peers.
+import type { SeedFailure } from '../../base/errors.ts'
+import type { Bootstrap, BootstrapDecision } from './bootstrap.ts'
+import type { JoinContext } from './join-context.ts'
+import { failureWarning, onlyHereWarning, otherMachinesWarning } from './join-warnings.ts'
+import { OwnMachine } from './own-machine.ts'
+import { isSearchingOrAlone } from './rounds/rounds.ts'
+import type { SeedGroup } from './rounds/seed-group.ts'
+import { isHostName, type JoinResult } from './seeds.ts'
+
+const ONLY_HERE_WARNING_DELAY_MS = 10_000
+
+export class SeedWarner {
+  readonly #context: JoinContext
+  readonly #bootstrap: Bootstrap
+  readonly #isCurrent: (group: SeedGroup) => boolean
+
+  /** @param isCurrent returns false if a later `join` has replaced the seeds, or if this member is no longer running */
+  constructor(context: JoinContext, bootstrap: Bootstrap, isCurrent: (group: SeedGroup) => boolean) {
+    this.#context = context
+    this.#bootstrap = bootstrap
+    this.#isCurrent = isCurrent
+  }
+
+  /**
+   * Applies the table at the top of this file. Building a warning takes time, because we ping the seeds to explain their
+   * failures. If this member finds its cluster or gets new seeds in the meantime, we drop the warning.
+   */
+  async warnAboutRound(group: SeedGroup, { joined, failed }: JoinResult, decision: BootstrapDecision): Promise<void> {
+    if (decision.kind === 'refused') return this.#warnAboutAllSeeds(group, failed, decision.objection)
+    if (failed.length === 0) return
+
+    const hasFoundNobody = joined.length === 0 && this.#context.serf.members().length === 1
+    if (hasFoundNobody) return this.#warnAboutAllSeeds(group, failed)
+
+    // In a cold start, the other machines need some time to come up.
+    if (this.#bootstrap.hasWaitedForSeeds) return this.#warnAboutOtherMachines(group, failed)
+  }
+
+  /** Warns after a delay if every seed points to this member itself, and this member still has no peers by then. */
+  warnLaterIfOnlyHere(group: SeedGroup): void {
+    const { driver, serf, defaultPorts } = this.#context
+    const { seeds } = group
+
+    // We don't warn if the seeds come from a function, include a host name, or are tried on several ports. Even if
+    // such seeds point only to this member now, they may point to a peer in a later round.
+    if (typeof seeds === 'function' || seeds.some(isHostName) || defaultPorts.length > 1) return
+
+    driver.after(ONLY_HERE_WARNING_DELAY_MS, () => {
+      const isOnlyHere = this.#isCurrent(group) && !group.isEmpty && !serf.hasPeers()
+      if (isOnlyHere) driver.warn('join-failed', onlyHereWarning(seeds))
+    })
+  }
+
+  async #warnAboutAllSeeds(group: SeedGroup, failed: readonly SeedFailure[], objection?: string): Promise<void> {
+    const warning = await failureWarning(this.#context, failed, objection)
+    if (this.#isCurrent(group) && isSearchingOrAlone(this.#context)) this.#context.driver.warn('join-failed', warning)
+  }
+
+  async #warnAboutOtherMachines(group: SeedGroup, failed: readonly SeedFailure[]): Promise<void> {
+    const ownMachine = new OwnMachine(this.#context)
+    if (!ownMachine.hostsAllKnownMembers()) return
+
+    // A lookup that has worked before is an outage, not a wrong name, and no sign that another machine exists.
+    const isOutage = ({ reason }: SeedFailure): boolean => reason === 'unresolved' && group.hasEverResolved
+    const elsewhere = failed.filter((failure) => !ownMachine.hasAddress(failure.address) && !isOutage(failure))
+    if (elsewhere.length === 0) return
+
+    const warning = await otherMachinesWarning(this.#context, elsewhere)
+    if (!this.#isCurrent(group) || !ownMachine.hostsAllKnownMembers()) return
+
+    // A member that has peers retries one random seed per round, so the text varies although the fault is the same.
+    this.#context.driver.warn('join-failed', warning, 'no-other-machine')
+  }
+}
