@@ -7,8 +7,14 @@ export interface StartUp {
   /** The members that are in a cluster before the start-up. The first one stays. */
   readonly running: readonly { readonly leavesAtMs: number | undefined }[]
   readonly newcomers: readonly Newcomer[]
-  /** A DNS name or a function lists each machine once its first member has started. */
-  readonly seeds: 'name' | 'function' | 'all addresses' | 'two running members'
+  /**
+   * A DNS name or a function lists each machine once its first member has started. With `host names`, each machine has a
+   * name, which resolves to 127.0.1.1 on that machine, as on Debian.
+   */
+  readonly seeds: 'name' | 'function' | 'host names' | 'all addresses' | 'two running members'
+  readonly bind: 'own IP' | 'wildcard'
+  /** If true, `allowedCidrs` has every machine's address, but not loopback. */
+  readonly hasAllowedCidrs: boolean
   /** If true, up to three members share a machine, and take the first free port of a range. */
   readonly hasRange: boolean
   readonly hasSnapshots: boolean
@@ -19,6 +25,8 @@ export interface StartUp {
   /** Lasts from the beginning until `outageMs`. `cut` and `no TCP` separate the newcomers from the running members. */
   readonly outage: 'no network' | 'no DNS' | 'cut' | 'no TCP' | undefined
   readonly outageMs: number
+  /** Never ends, and separates each machine of the newcomers from all other machines. */
+  readonly lastingFault: 'firewall rejects' | 'firewall drops' | 'unknown names' | undefined
   readonly lookupMs: number | undefined
   readonly latencyMs: number | undefined
   readonly lossRatio: number | undefined
@@ -52,13 +60,17 @@ export function startUpOf(seed: number): StartUp {
     random.fraction() < chance ? oneOf(...values) : undefined
 
   const count = oneOf(0, 0, 1, 3, 3, 5)
-  const seeds = oneOf('name', 'name', 'function', 'all addresses', count > 0 ? 'two running members' : 'name')
+  const runningOrNames = count > 0 ? 'two running members' : 'host names'
+  const seeds = oneOf('name', 'name', 'function', 'host names', 'all addresses', runningOrNames)
   const hasLookup = seeds === 'name' || seeds === 'function'
-  const hasRange = random.fraction() < 0.25
+  const hasRange = random.fraction() < 0.4
   const mayRestart = count >= 3 && !hasRange
   const restart = mayRestart ? sometimes(0.2, 'same address', 'new address') : undefined
   const outages = [...(hasLookup ? (['no DNS'] as const) : []), ...(count > 0 ? (['cut', 'no TCP'] as const) : [])]
   const outage = sometimes(0.4, 'no network', ...outages)
+  const nameFaults = seeds === 'host names' ? (['unknown names'] as const) : []
+  const lastingFault =
+    outage || restart ? undefined : sometimes(0.3, 'firewall rejects', 'firewall drops', ...nameFaults)
   const spreadMs = oneOf(0, 0, 20, 500, 5000, 20_000)
   const leavingShare = sometimes(0.3, 0.5, 1) ?? 0
   const wrongShare = (count > 0 && sometimes(0.15, 0.5, 1)) || 0
@@ -76,12 +88,15 @@ export function startUpOf(seed: number): StartUp {
       waitMs: oneOf(1, 100, 2000, 6000),
     })),
     seeds,
+    bind: oneOf('own IP', 'wildcard'),
+    hasAllowedCidrs: random.fraction() < 0.3,
     hasRange,
     hasSnapshots: !hasRange && random.fraction() < 0.5,
     restart,
     deadSeed: sometimes(0.3, 'silent', 'refuses', 'hangs up'),
     outage,
     outageMs: outage === undefined ? 0 : oneOf(300, 3000, 12_000, 22_000, 40_000),
+    lastingFault,
     lookupMs: hasLookup ? sometimes(0.25, 50, 2000, 5000, 10_500) : undefined,
     latencyMs: sometimes(0.25, 5, 40),
     lossRatio: sometimes(0.15, 0.05),

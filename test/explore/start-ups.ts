@@ -5,9 +5,11 @@
 //   isReady           isn't true before the member knows the cluster, never goes back, and comes before `isOwner`
 //   peers             don't count on a member for over 3 s before it's ready
 //   in the end        each member is ready unless it has to keep searching, and they form one cluster
+//   no silent split   if a lasting fault keeps them apart, each machine that's cut off gets a warning or an error
 //   warnings          there are none if nothing is wrong
 //
 // One thing can't be helped: if a cluster is silent for as long as a connection attempt takes, a second one starts.
+// So does one behind a lasting fault.
 import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
 import type { TranscriptDetail } from '../../src/sim/transcript.ts'
 import { formatIp } from '../../src/wire/address.ts'
@@ -18,6 +20,9 @@ const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).f
 const DEAD_SEED = '10.9.0.1'
 const JOBS = ['a', 'b', 'c', 'd', 'e', 'f']
 const PER_MACHINE = 3
+/** A machine's host name is this prefix and its IP address. */
+const HOST_PREFIX = 'host-'
+const OWN_NAME_IP = '127.0.1.1'
 
 interface Starter extends Newcomer {
   readonly name: string
@@ -26,6 +31,7 @@ interface Starter extends Newcomer {
   /** When the application had made all its calls. */
   doneAt?: number
   hasRejected?: boolean
+  gotJoinError?: boolean
   readyAt?: number
   /** Since when a ready member has listed this one, although it's not ready. */
   listedAt?: number | undefined
@@ -53,13 +59,13 @@ class StartUpRun {
   constructor(plan: StartUp, transcript: TranscriptDetail) {
     this.world = new World(plan.seed, transcript)
     this.#plan = plan
-    const { running, newcomers, restart, hasRange, outage } = plan
+    const { running, newcomers, restart, hasRange, outage, lastingFault } = plan
     const ipAt = (net: number, at: number): string =>
       `10.${net}.0.${1 + (hasRange ? Math.floor(at / PER_MACHINE) : at)}`
     this.#oldIps = running.map((_, at) => ipAt(0, at))
     this.#starters = newcomers.map((one, at) => {
-      // An outage separates machines, so without one, newcomers can share the machines of the running members.
-      const ip = outage === undefined ? ipAt(0, running.length + at) : ipAt(1, at)
+      // These faults separate machines. Without them, newcomers can share the machines of the running members.
+      const ip = outage || lastingFault ? ipAt(1, at) : ipAt(0, running.length + at)
       if (at > 0 || restart === undefined) return { ...one, name: `new-${at + 1}`, ip }
       return { ...one, name: `old-${running.length}`, ip: restart === 'new address' ? ip : ipAt(0, running.length - 1) }
     })
@@ -104,7 +110,7 @@ class StartUpRun {
 
   #addFaults(old: Pod[]): void {
     const { world } = this
-    const { running, restart, deadSeed, busyMs, lossRatio, latencyMs } = this.#plan
+    const { running, restart, deadSeed, busyMs, lossRatio, latencyMs, lastingFault } = this.#plan
     if (deadSeed !== undefined) this.#publish(DEAD_SEED)
     if (deadSeed === 'refuses') world.machineAt(DEAD_SEED)
     if (deadSeed === 'hangs up') void world.proxyAt(DEAD_SEED)
@@ -117,7 +123,10 @@ class StartUpRun {
     }
     if (busyMs) for (const { host } of this.#staying) host.machine.loop.busy(busyMs)
     const isNew = (ip: string): boolean => this.#starters.some((one) => one.ip === ip)
+    const crossesFirewall = (from: string, to: string): boolean => from !== to && (isNew(from) || isNew(to))
+    if (lastingFault === 'firewall rejects') world.rejects = crossesFirewall
     world.simulation.network.links.addRule(({ from, to, carries }, random) => {
+      if (lastingFault === 'firewall drops' && crossesFirewall(from, to)) return 'drop'
       const isCut = this.#isOut('cut') || (this.#isOut('no TCP') && carries === 'stream')
       if (isCut && isNew(from) !== isNew(to)) return 'drop'
       if (this.#isOut('no network') && (isNew(from) || isNew(to))) return 'drop'
@@ -135,17 +144,34 @@ class StartUpRun {
   }
 
   #create(name: string, ip: string, secretKey: Uint8Array): Pod {
-    const { hasRange, hasSnapshots } = this.#plan
+    const { bind, hasRange, hasSnapshots, hasAllowedCidrs } = this.#plan
     this.#publish(ip)
-    const bind = `${ip}:${hasRange ? '7946-7950' : '7946'}`
-    const pod = this.world.add(ip, { name, bind, secretKey, ...(hasSnapshots && { snapshotPath: 'snapshot' }) })
+    const pod = this.world.add(ip, {
+      name,
+      bind: `${bind === 'own IP' ? ip : '0.0.0.0'}:${hasRange ? '7946-7950' : '7946'}`,
+      secretKey,
+      ...(hasSnapshots && { snapshotPath: 'snapshot' }),
+      ...(hasAllowedCidrs && { allowedCidrs: ['10.0.0.0/8'] }),
+    })
+    if (this.#plan.seeds === 'host names') this.#resolveHostNames(pod, ip)
     pod.on('member-join', ({ member }) => this.#log(name, `lists ${member.name}`))
     return pod.on('warning', ({ message }) => this.#log(name, message))
+  }
+
+  #resolveHostNames({ host }: Pod, ownIp: string): void {
+    const knowsOthers = this.#plan.lastingFault !== 'unknown names' || this.#oldIps.includes(ownIp)
+    const resolve = host.resolve.bind(host)
+    host.resolve = (name, signal) => {
+      const ip = name.slice(HOST_PREFIX.length)
+      if (ip === ownIp) return resolve(OWN_NAME_IP, signal)
+      return resolve(knowsOthers ? ip : name, signal)
+    }
   }
 
   #seedsOf({ host }: Pod, addresses: readonly string[]): Seeds {
     const { seeds } = this.#plan
     if (seeds === 'name') return ['web']
+    if (seeds === 'host names') return [...new Set(addresses)].map((ip) => HOST_PREFIX + ip)
     return seeds === 'function' ? async () => (await host.resolve('web')).map(formatIp) : addresses
   }
 
@@ -186,7 +212,9 @@ class StartUpRun {
     const { name } = one
     const calledAt = this.#now
     const ips =
-      seeds === 'all addresses' ? [...this.#oldIps, ...this.#starters.map(({ ip }) => ip)] : this.#oldIps.slice(0, 2)
+      seeds === 'two running members'
+        ? this.#oldIps.slice(0, 2)
+        : [...this.#oldIps, ...this.#starters.map(({ ip }) => ip)]
     this.#log(name, `joins ${Object.keys(options)}`)
     const error = await pod.join(this.#seedsOf(pod, deadSeed ? [...ips, DEAD_SEED] : ips), options).then(
       () => undefined,
@@ -194,6 +222,7 @@ class StartUpRun {
     )
     this.#log(name, error ? `rejects: ${error.message}` : 'resolves')
     one.hasRejected = error !== undefined
+    one.gotJoinError ||= error instanceof JoinError
     if (this.#now - calledAt > 100_000) this.fail(`the join of ${name} took too long`)
     if (pod.status !== 'running' && error === undefined) return true
     const mustFind = !one.hasWrongKey && this.#staying.length > 0 && calledAt >= outageMs && !this.#isExcused(one)
@@ -229,13 +258,27 @@ class StartUpRun {
   /** Returns what's still wrong. At the end, that has to be nothing. */
   #unsettled(): string[] {
     const members = this.#inCluster()
-    const problems = this.#starters.flatMap(({ name, pod, doneAt, readyAt, hasWrongKey, hasRejected }) => {
+    const problems = this.#starters.flatMap(({ name, ip, pod, doneAt, readyAt, hasWrongKey, hasRejected }) => {
       if (doneAt === undefined) return [`a call of ${name} hasn't settled`]
       const mayWait = hasWrongKey || pod?.status === 'closed' || (hasRejected && members.length === 0)
-      return readyAt === undefined && !mayWait ? [`${name} isn't ready`] : []
+      return readyAt === undefined && !mayWait && !this.#knowsOfLastingFault(ip) ? [`${name} isn't ready`] : []
     })
     const isOne = members.every((one) => one.size === members.length && members.every((other) => lists(one, other)))
-    return isOne ? problems : [...problems, `there are member lists of ${members.map(({ size }) => size)} members`]
+    if (isOne) return problems
+
+    const split = `there are member lists of ${members.map(({ size }) => size)} members`
+    if (this.#plan.lastingFault === undefined) return [...problems, split]
+
+    const isReported = this.#starters.every(({ ip, pod }) => !pod?.isReady || this.#knowsOfLastingFault(ip))
+    return isReported ? problems : [...problems, `${split}, and a machine got no warning`]
+  }
+
+  /** Whether there's a lasting fault, and a newcomer that's still running at `ip` got a warning or an error. */
+  #knowsOfLastingFault(ip: string): boolean {
+    if (this.#plan.lastingFault === undefined) return false
+
+    const running = this.#starters.filter((one) => one.ip === ip && one.pod?.status === 'running')
+    return running.some(({ pod, gotJoinError }) => gotJoinError || pod?.warnings.length)
   }
 
   /** A member that keeps searching is watched for longer than it would wait before it starts a cluster. */
@@ -259,7 +302,9 @@ class StartUpRun {
    * last connection attempt can time out over 3 s after the outage.
    */
   #isExcused({ hasWrongKey }: Starter): boolean {
-    const { outage, outageMs } = this.#plan
+    const { outage, outageMs, lastingFault } = this.#plan
+    if (lastingFault !== undefined) return true
+
     const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && hasWrongKey)
     const alike = this.#starters.filter((one) => one.hasWrongKey === hasWrongKey)
     const hasWaited = alike.some(({ atMs }) => outageMs - atMs > 6000)
@@ -267,10 +312,9 @@ class StartUpRun {
   }
 
   #isCalm(): boolean {
-    const { outage, lossRatio, deadSeed, restart, running, newcomers } = this.#plan
-    return (
-      !(outage || lossRatio || deadSeed || restart || newcomers.some((one) => one.hasWrongKey)) && running.length > 0
-    )
+    const { outage, lastingFault, lossRatio, deadSeed, restart, running, newcomers } = this.#plan
+    const hasFault = outage || lastingFault || lossRatio || deadSeed || restart
+    return !hasFault && !newcomers.some((one) => one.hasWrongKey) && running.length > 0
   }
 
   #log(name: string, text: string): void {
