@@ -27,6 +27,13 @@ const ROUNDS_PER_PROBE_INTERVAL = 2
 const MISSES_UNTIL_SILENT = 4
 
 /**
+ * How long a TCP ping waits for its ack. If UDP is blocked, a busy peer can only ack over that connection, so closing
+ * it after one round would make the peer silent. With the `lan` profile this is 4 s, which is what a probe's TCP ping
+ * gets at the worst health score.
+ */
+const TCP_TIMEOUT_ROUNDS = 8
+
+/**
  * How many peers a check starts with, and how many we add for each that misses its first ping. So the check soon covers
  * all peers if many are unreachable, and ends otherwise. If we always pinged all peers, their acks would keep a slow
  * member busy. A probe of that member would fail, which would start the next check, and so on without end.
@@ -116,7 +123,7 @@ export class Quorum {
     if (peer === undefined) return
 
     const awaited = this.#awaited.get(peer)
-    if (awaited !== undefined) driver.command(() => awaited.ping.repeat(this.#awaited.size, this.#roundMs))
+    if (awaited !== undefined) driver.command(() => awaited.ping.repeat(this.#awaited.size, this.#tcpTimeoutMs))
   }
 
   /**
@@ -156,6 +163,10 @@ export class Quorum {
 
   get #roundMs(): number {
     return this.#context.options.settings.probeIntervalMs / ROUNDS_PER_PROBE_INTERVAL
+  }
+
+  get #tcpTimeoutMs(): number {
+    return TCP_TIMEOUT_ROUNDS * this.#roundMs
   }
 
   #runRound(): void {
@@ -206,7 +217,7 @@ export class Quorum {
     const due = [...notSilent, ...silent.slice(0, silentCount)]
 
     for (const [peer, awaited] of due) {
-      awaited.ping.repeat(due.length, this.#roundMs)
+      awaited.ping.repeat(due.length, this.#tcpTimeoutMs)
       // Move the peer to the end of the map, so that the others have their turn first.
       this.#awaited.delete(peer)
       this.#awaited.set(peer, awaited)

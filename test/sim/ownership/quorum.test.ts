@@ -36,6 +36,24 @@ describe('a minority with expectedMembers', () => {
     assert.ok(packets < 25, `${packets} packets in 10 s`)
   })
 
+  itWithQuorum('does not dial a blocked peer again while its TCP ping is connected', 3, async (cluster) => {
+    for (const name of ['m-2', 'm-3']) cluster.pause(name)
+
+    // Dialing both peers in each round would take four connections a second.
+    const { dials } = await sentWithin(cluster, 'm-1', 15_000)
+    assert.ok(dials < 35, `${dials} connections in 15 s`)
+  })
+
+  itWithQuorum('pings only the peers with its own role', 15, async (cluster) => {
+    for (const name of ['m-1', 'm-2']) await cluster.finish(cluster.member(name).setTags({ role: 'worker' }))
+    await cluster.run(5000)
+    cutOff(cluster, ['m-1', 'm-2'])
+
+    // Failure detection opens about 30 connections. A check of the 13 unreachable peers would bring that to over 100.
+    const { dials } = await sentWithin(cluster, 'm-1', 10_000)
+    assert.ok(dials < 60, `${dials} connections in 10 s`)
+  })
+
   itWithQuorum('warns that its peers do not respond, although members() lists them', 5, async (cluster) => {
     await cluster.run(20_000)
     const member = cluster.member('m-1')
@@ -103,6 +121,17 @@ describe('a majority with expectedMembers', () => {
     for (const peer of ['m-2', 'm-3']) cluster.cut('m-1', peer, { kind: 'packets' })
     cluster.pause('m-5')
     assert.equal(await shareWithKeys(cluster, ['m-1'], 15_000), 1)
+  })
+
+  itWithQuorum('mostly keeps its keys if UDP is blocked and all members are busy', 7, async (cluster) => {
+    for (const [index, name] of cluster.names.entries()) {
+      for (const peer of cluster.names.slice(index + 1)) cluster.cut(name, peer, { kind: 'packets' })
+    }
+    await cluster.run(10_000)
+
+    for (const [index, name] of cluster.names.entries()) cluster.busy(name, 300 + index)
+    const share = await shareWithKeys(cluster, cluster.names, 30_000)
+    assert.ok(share > 0.9, `members had keys for ${share} of the time`)
   })
 
   itWithQuorum('counts a silent peer as soon as it has restarted', 3, async (cluster) => {
