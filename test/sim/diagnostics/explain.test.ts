@@ -160,7 +160,7 @@ describe('explain', () => {
     )
     assert.equal(
       reasonOf(strict, 'm-3'),
-      '10.0.0.3:7946 was rejected: it is outside allowedCidrs. By default, public addresses are only allowed with a secretKey',
+      "10.0.0.3:7946 was rejected: it is outside allowedCidrs. If it's one of your machines, add its range to that option",
     )
     const second = await join({ name: 'm-4' }, '10.0.9.2')
     const conflict = (ip: string): string => `${ip}:7946 was rejected: another process is using this name`
