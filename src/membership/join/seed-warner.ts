@@ -4,11 +4,13 @@
 //
 //   bootstrap.ts has refused to start a cluster                                warn, and say why
 //   every seed has failed, and this member knows no other member               warn
-//   a seed elsewhere has failed, and all known members are on this machine     warn, except in the first 15 s
+//   a seed elsewhere has failed, and all known members are on this machine     warn (*)
 //   otherwise                                                                  don't warn
 //
-// Members that are dead or have left count as known. A member that has been in touch with another machine needs no
-// warning: the seeds may have been restarted or removed on purpose, and member events have reported the lost peers.
+//   (*) except in the first 15 s, or about a short outage of DNS or the seeds function
+//
+// Members that are dead or have left count as known, until they're reaped. If one was on another machine, we don't
+// warn: the seeds may have been restarted or removed on purpose, and member events have reported the lost peers.
 import type { SeedFailure } from '../../base/errors.ts'
 import type { Bootstrap, BootstrapDecision } from './bootstrap.ts'
 import type { JoinContext } from './join-context.ts'
@@ -19,6 +21,11 @@ import type { SeedGroup } from './rounds/seed-group.ts'
 import { isHostName, type JoinResult } from './seeds.ts'
 
 const ONLY_HERE_WARNING_DELAY_MS = 10_000
+/**
+ * For this long after every seed last resolved, we take a failed lookup for an outage, and not for a wrong name. An
+ * outage is no sign that another machine exists.
+ */
+const LOOKUP_OUTAGE_MS = 300_000
 
 export class SeedWarner {
   readonly #context: JoinContext
@@ -71,8 +78,8 @@ export class SeedWarner {
     const ownMachine = new OwnMachine(this.#context)
     if (!ownMachine.hostsAllKnownMembers()) return
 
-    // A lookup that has worked before is an outage, not a wrong name, and no sign that another machine exists.
-    const isOutage = ({ reason }: SeedFailure): boolean => reason === 'unresolved' && group.hasEverResolved
+    const hasResolvedRecently = this.#context.driver.now() - group.resolvedAt < LOOKUP_OUTAGE_MS
+    const isOutage = ({ reason }: SeedFailure): boolean => reason === 'unresolved' && hasResolvedRecently
     const elsewhere = failed.filter((failure) => !ownMachine.hasAddress(failure.address) && !isOutage(failure))
     if (elsewhere.length === 0) return
 

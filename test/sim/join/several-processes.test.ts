@@ -81,10 +81,12 @@ describe("with the machine's own name as the seed", () => {
     await untilOneCluster(world, [...running, ...pods])
   })
 
-  scenario('each process warns if it listens only outside allowedCidrs', async (world) => {
-    const pods = await boot(world, A, ['own-name'], { bind: `${A}:${PORTS}`, allowedCidrs: ['192.168.0.0/16'] })
-    for (const { warnings } of pods) assert.match(warnings.join(), /10\.0\.0\.1:\d+, and allowedCidrs excludes that/)
-  })
+  for (const ip of [A, '0.0.0.0']) {
+    scenario(`each process warns if allowedCidrs excludes its address, with ${ip} in bind`, async (world) => {
+      const pods = await boot(world, A, ['own-name'], { bind: `${ip}:${PORTS}`, allowedCidrs: ['192.168.0.0/16'] })
+      for (const { warnings } of pods) assert.match(warnings.join(), /own address 10\.0\.0\.1 is outside allowedCidrs/)
+    })
+  }
 })
 
 scenario('behind NAT, the inside address is tried only during the search', async (world) => {
@@ -127,6 +129,14 @@ describe('processes that know only their own machine', () => {
     const [old, remaining] = (await boot(world, A, [A, B])) as [Pod, Pod]
     await world.finish(old.leave())
     assert.match((await record(world, [remaining], 'warnings', MINUTE)).join(), /could not join: 10\.0\.0\.2/)
+  })
+
+  scenario("warn after five minutes if the seeds function adds a name that doesn't resolve", async (world) => {
+    const list = [A]
+    const pods = await boot(world, A, () => list, QUIET)
+    list.push('other')
+    assert.deepEqual(await record(world, pods, 'warnings', 4.5 * MINUTE), [])
+    assert.match((await record(world, pods, 'warnings', MINUTE)).join(), /can't resolve other/)
   })
 
   scenario('warn behind NAT too', async (world) => {
@@ -204,6 +214,22 @@ describe('a machine that reboots with snapshots', () => {
     })
   }
 
+  scenario("doesn't go back to them after the other machine has left and been reaped", async (world) => {
+    const before = await boot(world, A, [A], setup)
+    const others = await boot(world, B, [A])
+    await world.run(5000)
+    await world.finish(Promise.all(before.map((pod) => pod.leave())))
+    const after = await boot(world, A, [A], { ...setup, reapAfterMs: 30_000 })
+    await untilOneCluster(world, [...others, ...after])
+
+    await world.finish(Promise.all(others.map((pod) => pod.leave())))
+    await world.run(MINUTE)
+    const [retired] = (await boot(world, B, [], { count: 1 })) as [Pod]
+    await world.run(MINUTE)
+    assert.equal(retired.size, 1)
+    assert.deepEqual(warningsOf(after), [])
+  })
+
   scenario('stops using them once it has a peer, if they list no other machine', async (world) => {
     const before = await boot(world, A, [A], { ...setup, count: 3 })
     await world.run(5000)
@@ -227,6 +253,8 @@ describe('two processes whose other seed is stopped', () => {
     await world.finish(Promise.all(pods.map((pod) => assert.rejects(pod.join([B], { required: true }), JoinError))))
     await world.run(MINUTE)
     assert.equal(ownerCount(pods), 0)
+
+    await untilOneCluster(world, [...pods, ...(await boot(world, B, [A, B]))])
   })
 
   scenario('own no keys until it starts, if expectedMembers counts both machines', async (world) => {
