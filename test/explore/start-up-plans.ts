@@ -68,9 +68,9 @@ export function startUpOf(seed: number): StartUp {
   const restart = mayRestart ? sometimes(0.2, 'same address', 'new address') : undefined
   const outages = [...(hasLookup ? (['no DNS'] as const) : []), ...(count > 0 ? (['cut', 'no TCP'] as const) : [])]
   const outage = sometimes(0.4, 'no network', ...outages)
-  const nameFaults = seeds === 'host names' ? (['unknown names'] as const) : []
-  const lastingFault =
-    outage || restart ? undefined : sometimes(0.3, 'firewall rejects', 'firewall drops', ...nameFaults)
+  const nameFault = seeds === 'host names' ? sometimes(0.3, 'unknown names') : undefined
+  const firewallFault = sometimes(0.25, 'firewall rejects', 'firewall drops')
+  const lastingFault = outage || restart ? undefined : (nameFault ?? firewallFault)
   const spreadMs = oneOf(0, 0, 20, 500, 5000, 20_000)
   const leavingShare = sometimes(0.3, 0.5, 1) ?? 0
   const wrongShare = (count > 0 && sometimes(0.15, 0.5, 1)) || 0
