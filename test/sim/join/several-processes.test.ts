@@ -205,7 +205,7 @@ describe('a machine that reboots with snapshots', () => {
       const heal = world.simulation.network.links.addRule(({ from, to }) => (from === to ? 'pass' : 'drop'))
       const after = await boot(world, C, [A], setup)
       await untilOneCluster(world, after)
-      await world.run(30_000)
+      assert.match((await record(world, after, 'warnings', 30_000)).join(), /The snapshot lists 10\.0\.0\.[124]/)
       heal()
       await untilOneCluster(world, [...running, ...after])
 
