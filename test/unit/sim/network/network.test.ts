@@ -57,6 +57,17 @@ describe('sim/network packets', () => {
     assert.deepEqual([simulation.network.traffic.effects.refused, b.host.machine.traffic.effects.refused], [1, 0])
   })
 
+  it('ICMP errors are rate limited, except those that a machine sends to itself', async () => {
+    const { simulation, a, b } = await pair()
+    const refusals = { own: 0, other: 0 }
+    for (let count = 0; count < 20; count++) {
+      a.transport.send(utf8('x'), new Address(a.address.ip, 99), () => refusals.own++)
+      a.transport.send(utf8('x'), new Address(b.address.ip, 99), () => refusals.other++)
+    }
+    await simulation.run(100)
+    assert.deepEqual(refusals, { own: 20, other: 6 })
+  })
+
   it('packets that are too long for UDP fail later', async () => {
     const { simulation, a, b } = await pair()
     a.transport.send(new Uint8Array(65_508), b.address)
