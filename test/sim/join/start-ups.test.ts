@@ -77,7 +77,7 @@ describe('a member whose snapshot lists a peer', () => {
   it('starts no cluster with another new member while that peer is slow to respond', async () => {
     const { world, peer, pod } = await restart()
     await world.finish(world.add('10.1.0.2').start())
-    peer.host.machine.loop.busy(200)
+    peer.loop.busy(200)
     void pod.join(['10.1.0.2'])
     await world.until(() => pod.isReady, { everyMs: 0 })
     assert.equal(pod.member(peer.local.name)?.state, 'alive')
@@ -248,8 +248,7 @@ describe('D-10: a seed that fails over TCP', () => {
 describe("another new member isn't the cluster", () => {
   async function busyCluster(): Promise<World> {
     const world = new World()
-    await world.deploy('web', ips(0, 3))
-    for (const ip of ips(0, 3)) world.machineAt(ip).loop.busy(200)
+    for (const { loop } of await world.deploy('web', ips(0, 3))) loop.busy(200)
     world.dns('web', [...ips(0, 3), ...ips(1, 3)])
     return world
   }

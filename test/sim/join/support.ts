@@ -1,7 +1,9 @@
-// Members with addresses, seeds and DNS names of the test's choice, and a record of what each one dials.
+// Members with addresses, seeds and DNS names of the test's choice, and a record of what each one dials. Several
+// can share a machine, and each has its own event loop.
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
+import { EventLoop } from '../../../src/sim/machine/event-loop.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
@@ -10,9 +12,13 @@ import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
 
 const CLOSED_PORT = 1
+/** Linux's default size of a socket's receive buffer. */
+const BUFFER_BYTES = 212_992
 
 export interface Pod extends Membership {
   readonly host: SimHost
+  /** The event loop of this process alone. */
+  readonly loop: EventLoop
   /** The `ip:port` of each connection that it has opened. */
   readonly dialled: string[]
   readonly warnings: string[]
@@ -27,10 +33,19 @@ export class World extends Cluster {
 
   constructor(seed = 1, transcript: TranscriptDetail = 'off') {
     super({ seed, transcript })
+
+    // The network hands a packet to the event loop of the machine that it finds for the address. So for a bound port,
+    // it has to find the machine as that port's process sees it (`#withOwnLoop`).
+    const { network } = this.simulation
+    const machineAt = network.machineAt.bind(network)
+    network.machineAt = (address) => {
+      const machine = machineAt(address)
+      return machine?.sockets.get(address.port)?.machine ?? machine
+    }
   }
 
   /** Returns the machine with this IP address, which refuses connections from now on. Other addresses are silent. */
-  machineAt(ip: string): Machine {
+  machineAt(ip: string): Omit<Machine, 'loop'> {
     const machine = this.#machines.get(ip) ?? this.simulation.machine(ip, ip)
     this.#machines.set(ip, machine)
     return machine
@@ -39,12 +54,12 @@ export class World extends Cluster {
   /** Starts a proxy with nothing behind it, which accepts each connection and hangs up. */
   async proxyAt(ip: string): Promise<void> {
     const handlers = { packet() {}, stream: () => undefined, sendFailed() {}, failed() {} }
-    await this.simulation.host(this.machineAt(ip)).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
+    await this.simulation.host(this.#withOwnLoop(ip)).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
   }
 
   /** Creates a member at `ip`, on port 7946 unless the options have `bind`. */
   add(ip: string, options: MembershipOptions = {}): Pod {
-    const host = this.simulation.host(this.machineAt(ip))
+    const host = this.simulation.host(this.#withOwnLoop(ip))
     const [dialled, warnings]: [string[], string[]] = [[], []]
     const bind = host.bind.bind(host)
     host.bind = async (address, handlers) => {
@@ -60,7 +75,7 @@ export class World extends Cluster {
     }
     const member = new Membership({ bind: `${ip}:7946`, host, ...options })
     member.on('warning', ({ message }) => warnings.push(message))
-    return Object.assign(member, { host, dialled, warnings })
+    return Object.assign(member, { host, loop: host.machine.loop, dialled, warnings })
   }
 
   /** Starts members that have each other under the DNS name `name`, and waits until they know each other. */
@@ -72,11 +87,38 @@ export class World extends Cluster {
     return pods
   }
 
+  /** Blocks the event loop of one process, and resolves when that process runs again. */
+  async block({ loop }: Pod, ms: number): Promise<void> {
+    loop.pause()
+    await this.sleep(ms)
+    loop.resume()
+  }
+
   dns(name: string, ips: readonly string[]): void {
     this.simulation.names.set(
       name,
       ips.map((ip) => parseIp(ip) as Uint8Array),
     )
+  }
+
+  /**
+   * Returns the machine at `ip` as a new process sees it. The simulator has one event loop per machine, so we replace
+   * that loop. The ports, the disk, the clock and the network faults stay shared.
+   */
+  #withOwnLoop(ip: string): Machine {
+    const machine = this.machineAt(ip) as Machine
+    const { schedule, traffic } = this.simulation.network
+    const loop = new EventLoop({
+      schedule,
+      random: this.simulation.random('lag'),
+      bufferBytes: BUFFER_BYTES,
+      counters: [traffic.effects, machine.traffic.effects],
+      now: () => machine.clock.now(),
+    })
+
+    // The methods use private fields, which a proxy doesn't have.
+    const replaced = { loop, count: machine.count.bind(machine), takePort: machine.takePort.bind(machine) }
+    return new Proxy(machine, { get: (_, key) => Reflect.get(replaced, key) ?? Reflect.get(machine, key) })
   }
 
   /** The simulator has neither loopback nor a firewall that rejects, so we imitate them by changing the target. */
