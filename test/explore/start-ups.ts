@@ -9,17 +9,18 @@
 //   warnings          there are none if nothing is wrong
 //
 // One thing can't be helped: if a cluster is silent for as long as a connection attempt takes, a second one starts.
-// So does one behind a lasting fault.
+// So does one behind a lasting fault. A blocked process is silent too, and nobody calls its methods. While any process is
+// blocked, the 3 s of `peers` don't count, because a searching member may be waiting for that one.
 import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
 import type { TranscriptDetail } from '../../src/sim/transcript.ts'
 import { formatIp } from '../../src/wire/address.ts'
 import { type Pod, World } from '../sim/join/support.ts'
-import type { Newcomer, StartUp } from './start-up-plans.ts'
+import type { Block, Newcomer, StartUp } from './start-up-plans.ts'
 
 const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)]
 const DEAD_SEED = '10.9.0.1'
 const JOBS = ['a', 'b', 'c', 'd', 'e', 'f']
-const PER_MACHINE = 3
+const FIRST_PORT = 7946
 /** A machine's host name is this prefix and its IP address. */
 const HOST_PREFIX = 'host-'
 const OWN_NAME_IP = '127.0.1.1'
@@ -27,6 +28,7 @@ const OWN_NAME_IP = '127.0.1.1'
 interface Starter extends Newcomer {
   readonly name: string
   readonly ip: string
+  readonly block: Block | undefined
   pod?: Pod
   /** When the application had made all its calls. */
   doneAt?: number
@@ -54,16 +56,18 @@ class StartUpRun {
   readonly #inDns = new Set<string>()
   /** The running members that neither leave nor crash. */
   #staying: Pod[] = []
+  /** The blocks that have begun so far. */
+  readonly #blocks = new Map<Pod, { readonly fromMs: number; readonly untilMs: number }>()
   #beganAt = Number.POSITIVE_INFINITY
 
   constructor(plan: StartUp, transcript: TranscriptDetail) {
     this.world = new World(plan.seed, transcript)
     this.#plan = plan
-    const { running, newcomers, restart, hasRange, outage, lastingFault } = plan
-    const ipAt = (net: number, at: number): string =>
-      `10.${net}.0.${1 + (hasRange ? Math.floor(at / PER_MACHINE) : at)}`
+    const { running, newcomers, restart, perMachine, blocks, outage, lastingFault } = plan
+    const ipAt = (net: number, at: number): string => `10.${net}.0.${1 + Math.floor(at / perMachine)}`
     this.#oldIps = running.map((_, at) => ipAt(0, at))
-    this.#starters = newcomers.map((one, at) => {
+    this.#starters = newcomers.map((newcomer, at) => {
+      const one = { ...newcomer, block: blocks.newcomers[at] }
       // These faults separate machines. Without them, newcomers can share the machines of the running members.
       const ip = outage || lastingFault ? ipAt(1, at) : ipAt(0, running.length + at)
       if (at > 0 || restart === undefined) return { ...one, name: `new-${at + 1}`, ip }
@@ -74,6 +78,11 @@ class StartUpRun {
   /** The time since the start-up began. */
   get #now(): number {
     return this.world.now - this.#beganAt
+  }
+
+  /** When the outage and the blocks that have begun so far are over. */
+  get #silenceEndsAt(): number {
+    return Math.max(this.#plan.outageMs, ...[...this.#blocks.values()].map(({ untilMs }) => untilMs))
   }
 
   fail(problem: string): void {
@@ -118,10 +127,11 @@ class StartUpRun {
     for (const [at, pod] of old.entries()) {
       const { leavesAtMs } = running[at] ?? {}
       if (restart && pod === old.at(-1)) pod.host.kill()
-      else if (leavesAtMs !== undefined) world.at(world.now + leavesAtMs, () => pod.leave())
+      else if (leavesAtMs !== undefined) void sleep(pod, leavesAtMs).then(() => pod.leave())
       else this.#staying.push(pod)
+      this.#scheduleBlock(pod, this.#plan.blocks.running[at])
     }
-    if (busyMs) for (const { host } of this.#staying) host.machine.loop.busy(busyMs)
+    if (busyMs) for (const { loop } of this.#staying) loop.busy(busyMs)
     const isNew = (ip: string): boolean => this.#starters.some((one) => one.ip === ip)
     const crossesFirewall = (from: string, to: string): boolean => from !== to && (isNew(from) || isNew(to))
     if (lastingFault === 'firewall rejects') world.rejects = crossesFirewall
@@ -135,6 +145,18 @@ class StartUpRun {
     })
   }
 
+  #scheduleBlock(pod: Pod, block: Block | undefined): void {
+    if (typeof block?.from === 'number') this.world.at(this.world.now + block.from, () => this.#blockOnce(pod, block))
+  }
+
+  #blockOnce(pod: Pod, { ms }: Block): void {
+    if (pod.status !== 'running' || this.#blocks.has(pod)) return
+
+    this.#log(pod.local.name, `is blocked for ${ms} ms`)
+    this.#blocks.set(pod, { fromMs: this.#now, untilMs: this.#now + ms })
+    void this.world.block(pod, ms)
+  }
+
   #isOut(outage: StartUp['outage']): boolean {
     return this.#plan.outage === outage && this.#now < this.#plan.outageMs
   }
@@ -144,11 +166,12 @@ class StartUpRun {
   }
 
   #create(name: string, ip: string, secretKey: Uint8Array): Pod {
-    const { bind, hasRange, hasSnapshots, hasAllowedCidrs } = this.#plan
+    const { bind, hasRange, perMachine, hasSnapshots, hasAllowedCidrs } = this.#plan
+    const ports = hasRange ? `${FIRST_PORT}-${FIRST_PORT + 2 * perMachine - 1}` : FIRST_PORT
     this.#publish(ip)
     const pod = this.world.add(ip, {
       name,
-      bind: `${bind === 'own IP' ? ip : '0.0.0.0'}:${hasRange ? '7946-7950' : '7946'}`,
+      bind: `${bind === 'own IP' ? ip : '0.0.0.0'}:${ports}`,
       secretKey,
       ...(hasSnapshots && { snapshotPath: 'snapshot' }),
       ...(hasAllowedCidrs && { allowedCidrs: ['10.0.0.0/8'] }),
@@ -176,20 +199,22 @@ class StartUpRun {
   }
 
   async #start(one: Starter): Promise<void> {
-    const { world } = this
     const { lookupMs, outageMs } = this.#plan
     const { name, ip, hasWrongKey, calls, waitMs } = one
     const pod = this.#create(name, ip, hasWrongKey ? WRONG_KEY : RIGHT_KEY)
     one.pod = pod
+    this.#scheduleBlock(pod, one.block)
     const resolve = pod.host.resolve.bind(pod.host)
     pod.host.resolve = async (...query) => {
-      if (lookupMs) await world.sleep(lookupMs)
+      if (lookupMs) await sleep(pod, lookupMs)
       if (this.#isOut('no DNS') || this.#isOut('no network')) throw new Error('the name server is down')
       return resolve(...query)
     }
-    if (this.#isCalm()) pod.on('warning', ({ message }) => this.fail(`${name} warns without a fault: ${message}`))
+    pod.on('warning', ({ message }) => {
+      if (this.#isCalm()) this.fail(`${name} warns without a fault: ${message}`)
+    })
     const join = (options?: JoinOptions): Promise<boolean> => this.#join(one, pod, options)
-    const later = (step: () => unknown): Promise<unknown> => world.sleep(waitMs).then(step)
+    const later = (step: () => unknown): Promise<unknown> => sleep(pod, waitMs).then(step)
     if (calls === 'join') await join()
     else if (calls === 'join twice') await Promise.all([join(), later(() => join())])
     else if (calls === 'start, then join') await pod.start().then(() => later(() => join()))
@@ -197,7 +222,7 @@ class StartUpRun {
     else if (calls === 'required') await join({ required: true })
     else if (calls === 'required, then join') await join({ required: true }).then((isIn) => isIn || join())
     else if (calls === 'required until it works') {
-      while (!(await join({ required: true })) && this.#now < outageMs + 20_000) await world.sleep(2000)
+      while (!(await join({ required: true })) && this.#now < outageMs + 20_000) await sleep(pod, 2000)
     } else {
       const limit = new AbortController()
       void later(() => limit.abort(new Error('enough')))
@@ -229,6 +254,8 @@ class StartUpRun {
     if (error === undefined) {
       if (mustFind && !this.#knowsCluster(pod)) this.fail(`the join of ${name} resolved without the cluster`)
       if (options.required && !pod.isReady) this.fail(`${name} isn't ready after a required join`)
+      this.#check(one)
+      if (one.block?.from === 'after join') this.#blockOnce(pod, one.block)
     } else if (error instanceof JoinError ? mustFind || !options.required : error !== options.signal?.reason) {
       this.fail(`the join of ${name} rejected: ${error.message}`)
     }
@@ -240,7 +267,9 @@ class StartUpRun {
     const { pod, name } = one
     const now = this.#now
     if (pod?.status !== 'running') return
-    if (one.readyAt !== undefined) {
+    if (pod.loop.isPaused) {
+      one.listedAt = undefined
+    } else if (one.readyAt !== undefined) {
       if (!pod.isReady) this.fail(`${name} is no longer ready`)
     } else if (pod.isReady) {
       one.readyAt = now
@@ -249,7 +278,7 @@ class StartUpRun {
     } else if (now >= (one.checkedAt ?? 0) + (pod.size > 1 ? 1 : 200)) {
       one.checkedAt = now // `isOwner` schedules a step, so calling it after each one would stop the clock.
       if (JOBS.some((job) => pod.isOwner(job))) this.fail(`${name} owns a key before it's ready`)
-      const isListed = now > this.#plan.outageMs && this.#inCluster().some((peer) => lists(peer, pod))
+      const isListed = now > this.#silenceEndsAt && this.#inCluster().some((peer) => lists(peer, pod))
       one.listedAt = isListed ? (one.listedAt ?? now) : undefined
       if (now - (one.listedAt ?? now) > 3000) this.fail(`peers count on ${name}, which isn't ready`)
     }
@@ -283,7 +312,7 @@ class StartUpRun {
 
   /** A member that keeps searching is watched for longer than it would wait before it starts a cluster. */
   #isOver(): boolean {
-    const lastAt = Math.max(this.#plan.outageMs, ...this.#starters.map(({ doneAt }) => doneAt ?? this.#now))
+    const lastAt = Math.max(this.#silenceEndsAt, ...this.#starters.map(({ doneAt }) => doneAt ?? this.#now))
     const isSearching = this.#starters.some(({ pod, readyAt }) => pod?.status === 'running' && readyAt === undefined)
     return this.#now - lastAt > (this.#unsettled().length > 0 ? 90_000 : isSearching ? 25_000 : 0)
   }
@@ -293,33 +322,55 @@ class StartUpRun {
     return [...this.#staying, ...joined]
   }
 
+  /** A blocked member may have been declared dead, so a newcomer needn't know it. */
   #knowsCluster(pod: Pod): boolean {
-    return this.#staying.every(({ local }) => pod.member(local.name) !== undefined)
+    return this.#staying.every((old) => pod.member(old.local.name) !== undefined || this.#hasHung(old))
+  }
+
+  /** Whether a member has been blocked for long enough that its peers may have declared it dead. */
+  #hasHung(pod: Pod): boolean {
+    const block = this.#blocks.get(pod)
+    return block !== undefined && Math.min(block.untilMs, this.#now) - block.fromMs > 3000
   }
 
   /**
    * Returns true if a newcomer with the same key had to start a second cluster, which this one may have joined. Its
-   * last connection attempt can time out over 3 s after the outage.
+   * last connection attempt can time out over 3 s after the outage, or after a block that outlasts it.
    */
   #isExcused({ hasWrongKey }: Starter): boolean {
-    const { outage, outageMs, lastingFault } = this.#plan
+    const { seeds, hasRange, outage, outageMs, lastingFault } = this.#plan
     if (lastingFault !== undefined) return true
 
-    const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && hasWrongKey)
+    const seedIps = seeds === 'two running members' ? this.#oldIps.slice(0, 2) : this.#oldIps
+    const runningSeeds = this.#staying.filter(({ local }) => seedIps.includes(local.host))
+    if (runningSeeds.every((pod) => this.#hasHung(pod))) return true
+
+    // Without TCP, only an ack reveals the cluster. A newcomer pings one port of each machine, whose process may hang.
+    const mayGetNoAck = hasWrongKey || (hasRange && runningSeeds.some((pod) => this.#hasHung(pod)))
+    const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && mayGetNoAck)
     const alike = this.#starters.filter((one) => one.hasWrongKey === hasWrongKey)
     const hasWaited = alike.some(({ atMs }) => outageMs - atMs > 6000)
-    return isSilent && hasWaited && alike.some(({ readyAt }) => readyAt !== undefined && readyAt < outageMs + 3600)
+    return (
+      isSilent &&
+      hasWaited &&
+      alike.some(({ readyAt }) => readyAt !== undefined && readyAt < this.#silenceEndsAt + 3600)
+    )
   }
 
   #isCalm(): boolean {
     const { outage, lastingFault, lossRatio, deadSeed, restart, running, newcomers } = this.#plan
-    const hasFault = outage || lastingFault || lossRatio || deadSeed || restart
+    const hasFault = outage || lastingFault || lossRatio || deadSeed || restart || this.#blocks.size > 0
     return !hasFault && !newcomers.some((one) => one.hasWrongKey) && running.length > 0
   }
 
   #log(name: string, text: string): void {
     this.world.simulation.transcript.log(name, text)
   }
+}
+
+/** A timer of the application, which can't fire while its process is blocked. */
+function sleep({ host: { clock } }: Pod, ms: number): Promise<void> {
+  return new Promise((resolve) => clock.wakeAt(clock.now() + ms, resolve))
 }
 
 function lists(observer: Pod, { local }: Pod): boolean {
