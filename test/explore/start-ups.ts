@@ -9,8 +9,8 @@
 //   warnings          there are none if nothing is wrong
 //
 // One thing can't be helped: if a cluster is silent for as long as a connection attempt takes, a second one starts.
-// So does one behind a lasting fault. A blocked process is silent too, and nobody calls its methods. While any process is
-// blocked, the 3 s of `peers` don't count, because a searching member may be waiting for that one.
+// So does one behind a lasting fault. A blocked process is silent too, and isn't checked until it runs again. While any
+// process is blocked, the 3 s of `peers` don't count, because a searching member may be waiting for that one.
 import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
 import type { TranscriptDetail } from '../../src/sim/transcript.ts'
 import { formatIp } from '../../src/wire/address.ts'
@@ -21,6 +21,8 @@ const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).f
 const DEAD_SEED = '10.9.0.1'
 const JOBS = ['a', 'b', 'c', 'd', 'e', 'f']
 const FIRST_PORT = 7946
+/** A newcomer's attempt to connect can fail if a seed is silent for longer than this. */
+const LONG_SILENCE_MS = 6000
 /** A machine's host name is this prefix and its IP address. */
 const HOST_PREFIX = 'host-'
 const OWN_NAME_IP = '127.0.1.1'
@@ -80,9 +82,9 @@ class StartUpRun {
     return this.world.now - this.#beganAt
   }
 
-  /** When the outage and the blocks that have begun so far are over. */
-  get #silenceEndsAt(): number {
-    return Math.max(this.#plan.outageMs, ...[...this.#blocks.values()].map(({ untilMs }) => untilMs))
+  /** When the outage is over, and so is each block of `pods` that has begun. */
+  #silenceEndsAt(pods: readonly Pod[] = [...this.#blocks.keys()]): number {
+    return Math.max(this.#plan.outageMs, ...pods.map((pod) => this.#blocks.get(pod)?.untilMs ?? 0))
   }
 
   fail(problem: string): void {
@@ -278,7 +280,7 @@ class StartUpRun {
     } else if (now >= (one.checkedAt ?? 0) + (pod.size > 1 ? 1 : 200)) {
       one.checkedAt = now // `isOwner` schedules a step, so calling it after each one would stop the clock.
       if (JOBS.some((job) => pod.isOwner(job))) this.fail(`${name} owns a key before it's ready`)
-      const isListed = now > this.#silenceEndsAt && this.#inCluster().some((peer) => lists(peer, pod))
+      const isListed = now > this.#silenceEndsAt() && this.#inCluster().some((peer) => lists(peer, pod))
       one.listedAt = isListed ? (one.listedAt ?? now) : undefined
       if (now - (one.listedAt ?? now) > 3000) this.fail(`peers count on ${name}, which isn't ready`)
     }
@@ -312,7 +314,7 @@ class StartUpRun {
 
   /** A member that keeps searching is watched for longer than it would wait before it starts a cluster. */
   #isOver(): boolean {
-    const lastAt = Math.max(this.#silenceEndsAt, ...this.#starters.map(({ doneAt }) => doneAt ?? this.#now))
+    const lastAt = Math.max(this.#silenceEndsAt(), ...this.#starters.map(({ doneAt }) => doneAt ?? this.#now))
     const isSearching = this.#starters.some(({ pod, readyAt }) => pod?.status === 'running' && readyAt === undefined)
     return this.#now - lastAt > (this.#unsettled().length > 0 ? 90_000 : isSearching ? 25_000 : 0)
   }
@@ -322,39 +324,42 @@ class StartUpRun {
     return [...this.#staying, ...joined]
   }
 
-  /** A blocked member may have been declared dead, so a newcomer needn't know it. */
+  /** A member that has just been blocked for seconds may have been declared dead, so a newcomer needn't know it. */
   #knowsCluster(pod: Pod): boolean {
-    return this.#staying.every((old) => pod.member(old.local.name) !== undefined || this.#hasHung(old))
+    const mayBeDead = (old: Pod): boolean => this.#blockedMsSince(old, this.#now - 10_000) > 2000
+    return this.#staying.every((old) => pod.member(old.local.name) !== undefined || mayBeDead(old))
   }
 
-  /** Whether a member has been blocked for long enough that its peers may have declared it dead. */
-  #hasHung(pod: Pod): boolean {
+  /** For how much of the time since `sinceMs` a member has been blocked. */
+  #blockedMsSince(pod: Pod, sinceMs: number): number {
     const block = this.#blocks.get(pod)
-    return block !== undefined && Math.min(block.untilMs, this.#now) - block.fromMs > 3000
+    if (block === undefined) return 0
+    return Math.max(0, Math.min(block.untilMs, this.#now) - Math.max(block.fromMs, sinceMs))
   }
 
   /**
-   * Returns true if a newcomer with the same key had to start a second cluster, which this one may have joined. Its
-   * last connection attempt can time out over 3 s after the outage, or after a block that outlasts it.
+   * Returns true if a newcomer with the same key had to give up on the cluster, because of the network or because the
+   * running seeds hung. This one may then have joined a second cluster.
    */
   #isExcused({ hasWrongKey }: Starter): boolean {
     const { seeds, hasRange, outage, outageMs, lastingFault } = this.#plan
     if (lastingFault !== undefined) return true
 
+    const alike = this.#starters.filter((one) => one.hasWrongKey === hasWrongKey)
+    const firstStartAt = Math.min(...alike.map(({ atMs }) => atMs))
     const seedIps = seeds === 'two running members' ? this.#oldIps.slice(0, 2) : this.#oldIps
     const runningSeeds = this.#staying.filter(({ local }) => seedIps.includes(local.host))
-    if (runningSeeds.every((pod) => this.#hasHung(pod))) return true
+    const hungSeeds = runningSeeds.filter((pod) => this.#blockedMsSince(pod, firstStartAt) > LONG_SILENCE_MS)
+    if (hungSeeds.length === runningSeeds.length) return true
 
     // Without TCP, only an ack reveals the cluster. A newcomer pings one port of each machine, whose process may hang.
-    const mayGetNoAck = hasWrongKey || (hasRange && runningSeeds.some((pod) => this.#hasHung(pod)))
+    const mayGetNoAck = hasWrongKey || (hasRange && hungSeeds.length > 0)
     const isSilent = outage === 'no network' || outage === 'cut' || (outage === 'no TCP' && mayGetNoAck)
-    const alike = this.#starters.filter((one) => one.hasWrongKey === hasWrongKey)
-    const hasWaited = alike.some(({ atMs }) => outageMs - atMs > 6000)
-    return (
-      isSilent &&
-      hasWaited &&
-      alike.some(({ readyAt }) => readyAt !== undefined && readyAt < this.#silenceEndsAt + 3600)
-    )
+    const hasWaited = outageMs - firstStartAt > LONG_SILENCE_MS
+
+    // The last connection attempt can time out over 3 s after the outage, or after a seed's block that outlasts it.
+    const givesUpBy = this.#silenceEndsAt(hungSeeds) + 3600
+    return isSilent && hasWaited && alike.some(({ readyAt }) => readyAt !== undefined && readyAt < givesUpBy)
   }
 
   #isCalm(): boolean {

@@ -79,6 +79,7 @@ describe('two clusters in one port range merge', () => {
 
   const setups: Record<string, [string[], MembershipOptions?]> = {
     'although no attempt to connect has ever timed out': [[A]],
+    // No member is listed at 127.0.1.1, so here the retries of a missing machine merge them, and not the pings.
     "with the machine's own name as the seed": [['own-name']],
     'with that name, and an IP in bind': [['own-name'], { bind: `${A}:7946-7961` }],
     'while the other seeds are down': [[A, B, C]],

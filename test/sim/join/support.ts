@@ -30,6 +30,7 @@ export class World extends Cluster {
   /** Addresses at which each machine reaches itself: Debian's address for its own name, and any that a test adds. */
   readonly loopbackIps = new Set(['127.0.1.1'])
   readonly #machines = new Map<string, Machine>()
+  readonly #lagRandom = this.simulation.random('lag')
 
   constructor(seed = 1, transcript: TranscriptDetail = 'off') {
     super({ seed, transcript })
@@ -110,7 +111,7 @@ export class World extends Cluster {
     const { schedule, traffic } = this.simulation.network
     const loop = new EventLoop({
       schedule,
-      random: this.simulation.random('lag'),
+      random: this.#lagRandom,
       bufferBytes: BUFFER_BYTES,
       counters: [traffic.effects, machine.traffic.effects],
       now: () => machine.clock.now(),
