@@ -256,6 +256,8 @@ class StartUpRun {
     if (error === undefined) {
       if (mustFind && !this.#knowsCluster(pod)) this.fail(`the join of ${name} resolved without the cluster`)
       if (options.required && !pod.isReady) this.fail(`${name} isn't ready after a required join`)
+
+      // A blocked process isn't checked, so we record now whether it's ready.
       this.#check(one)
       if (one.block?.from === 'after join') this.#blockOnce(pod, one.block)
     } else if (error instanceof JoinError ? mustFind || !options.required : error !== options.signal?.reason) {

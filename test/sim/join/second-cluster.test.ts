@@ -17,9 +17,9 @@ function scenario(title: string, run: (world: World) => Promise<void>): void {
 }
 
 /** Starts processes on machine A, one after the other. */
-async function start(world: World, count: number, list = [A], options: MembershipOptions = {}): Promise<Pod[]> {
-  const pods = Array.from({ length: count }, () => world.add(A, { bind: BIND, ...options }))
-  for (const pod of pods) await world.finish(pod.join(list))
+async function start(world: World, count: number): Promise<Pod[]> {
+  const pods = Array.from({ length: count }, () => world.add(A, { bind: BIND }))
+  for (const pod of pods) await world.finish(pod.join([A]))
   return pods
 }
 
@@ -164,7 +164,7 @@ describe('looking for a second cluster', () => {
     for (const { size } of [hung, ...running]) assert.equal(size, 4)
   })
 
-  scenario('stops if the member closes between the ack and the push/pull', async (world) => {
+  scenario('stops if the member closes during the push/pull', async (world) => {
     const pods = await startSplit(world, [A])
     const [first, second] = pods as [Pod, Pod]
     const hasDialled = (pod: Pod, at: number): boolean => pod.dialled.includes((at % 2 ? first : second).local.address)
