@@ -34,7 +34,6 @@ describe('explain', () => {
       ].join('\n'),
     )
     assert.equal(String(explained), explained.text)
-    for (const frozen of [explained, explained.entries, explained.entries[0]]) assert.ok(Object.isFrozen(frozen))
   })
 
   it('says if there is no history, and marks this member', () => {

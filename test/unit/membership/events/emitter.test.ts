@@ -172,7 +172,20 @@ describe('the name of an event', () => {
 })
 
 describe('a listener', () => {
-  it('gets the event itself; `this` is the emitter or the context', () => {
+  it('gets an Error, or another value that is no event, just as the application emitted it', () => {
+    const emitter = setUp().emitter as unknown as EventEmitter
+    const errorWithType = Object.assign(new Error('disk full'), { type: 'warning' })
+    const seen: unknown[] = []
+    emitter.on('error', (value) => seen.push(value))
+
+    for (const value of [new Error('disk full'), errorWithType, new Map(), 'text', null, undefined]) {
+      emitter.emit('error', value)
+      assert.equal(seen.length, 1)
+      assert.equal(seen.pop(), value)
+    }
+  })
+
+  it('gets its own copy of the event; `this` is the emitter or the context', () => {
     const { emitter } = setUp()
     const seen: unknown[] = []
     const listener = function (this: unknown, event: ClosedEvent): void {
@@ -183,9 +196,10 @@ describe('a listener', () => {
     emitter.once('closed', listener, context)
     emitter.emit('closed', EVENT)
     assert.equal(seen[0], emitter)
-    assert.equal(seen[1], EVENT)
+    assert.deepEqual(seen[1], EVENT)
     assert.equal(seen[2], context)
-    assert.equal(seen[3], EVENT)
+    assert.deepEqual(seen[3], EVENT)
+    assert.equal(new Set([EVENT, seen[1], seen[3]]).size, 3)
     emitter.on('closed', listener, context)
     emitter.off('closed', listener, context)
     assert.deepEqual([emitter.listenerCount('closed'), emitter.listeners('closed')], [1, [listener]])
