@@ -8,6 +8,6 @@ const cluster = new Membership({ bind: '127.0.0.1:7640-7649', logger: console })
 globalThis.cluster = cluster
 
 // Needs NEXT_MANUAL_SIG_HANDLE=true, or Next.js exits before the member has left.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => cluster.leave())
-cluster.on('closed', ({ error }) => process.exit(error ? 1 : 0))
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => cluster.leave().then(() => process.exit()))
+cluster.on('closed', ({ error }) => error && process.exit(1))
 await cluster.join(['127.0.0.1'])
