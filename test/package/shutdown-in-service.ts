@@ -67,18 +67,18 @@ async function testProgram(t: TestContext, folder: string, documented: Documente
     const args = ['--input-type=module', '--eval', SERVICE + program + ending]
     const check = async (): Promise<void> => {
       const { code, output } = await run(process.execPath, args, folder)
-      const steps = output.match(/(?<=^step: ).*/gm) ?? []
-      assert.deepEqual({ code, steps }, expected, `exit code ${code}:\n${output}`)
+      const reported = output.match(/(?<=^step: ).*/gm) ?? []
+      assert.deepEqual({ code, steps: reported }, expected, `exit code ${code}:\n${output}`)
     }
     tests.push(t.test(title, { skip }, check))
   }
 
+  const steps = ['peer saw the leave', ...cleanup]
   for (const signal of signals) {
-    expect(`${signal} leaves, then exits`, signalTwice(signal), {
-      code: 0,
-      steps: ['peer saw the leave', ...cleanup],
-    })
+    expect(`${signal} leaves, then exits`, signalTwice(signal), { code: 0, steps })
   }
+  expect("a signal keeps the service's exit code", `process.exitCode = 3${signalTwice('SIGINT')}`, { code: 3, steps })
+
   for (const method of ['leave', 'destroy']) {
     expect(`${method}() in a teardown doesn't exit`, tearDown(method), { code: 7, steps: ['teardown finished'] })
   }

@@ -68,6 +68,7 @@ async function useEverything(seed: number, edit: (value: unknown) => void): Prom
     () => local.send('m-1', 'list', []),
     () => local.sendToAll('list', []),
     () => local.keyring.list(),
+    () => local.keyring.use(new Uint8Array(32).fill(8)).catch((error) => error.result),
     () => local.join([cluster.address('m-2')]),
   )
 
