@@ -1,9 +1,11 @@
-// Runs the code of the README and of the shutdown guide beside an open server. Only its addresses are changed. A stop
-// signal has to end the process after the member has left, and closing the member without an error mustn't end it.
+// Runs the code of the README, the shutdown guide and the frameworks page beside an open server. Only its addresses are
+// changed. A stop signal has to end the process after the member has left, and closing the member without an error
+// mustn't end it.
 //
 // readme.test.ts runs these tests, because it has the built package.
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
+import { transformSync } from 'esbuild'
 import { run } from './built.ts'
 import { codeIn } from './documented.ts'
 
@@ -17,12 +19,19 @@ interface Documented {
   readonly exitsOnError: boolean
 }
 
+interface Outcome {
+  /** `null` if a signal killed the process. */
+  readonly code: number | null
+  readonly steps: string[]
+}
+
 /** The service around the pasted code. Its server keeps the process running, as a database connection would. */
 const SERVICE = `
 import { writeSync } from 'node:fs'
 import * as http from 'node:http'
 const report = (step) => writeSync(1, 'step: ' + step + '\\n')
 const pause = () => new Promise((resolve) => setTimeout(resolve, 100))
+const database = { close: pause }
 http.createServer().listen(0, '127.0.0.1')
 setTimeout(() => { report('still running'); process.exit(2) }, 90_000).unref()
 
@@ -52,25 +61,39 @@ const FAIL = `
 await cluster.destroy()
 cluster.emit('closed', { type: 'closed', reason: 'failed', error: new Error('the sockets failed') })`
 
+/** With this listener, an unhandled rejection no longer ends the process. */
+const LOGS_REJECTIONS = `
+process.on('unhandledRejection', () => report('unhandled rejection'))
+console.error = (error) => report('logged ' + error.name)
+`
+
+/** A framework that runs its shutdown hook after the drain. Here, the drain lasts until the peer stops calling. */
+const frameworkHandling = (signal: string): string => `
+process.once('${signal}', async () => {
+  while (peer.member(cluster.local.name).isReady) await pause()
+  report('drained')
+  await cluster.leave()
+  process.exit()
+})`
+
+const signalWhenReady = (signal: string): string => `
+await joinCluster()
+while (!peer.member(cluster.local.name)?.isReady) await pause()
+process.kill(process.pid, '${signal}')`
+
 /** @param folder has the built package in its `node_modules` */
 export async function testShutdownInService(t: TestContext, folder: string): Promise<void> {
   for (const documented of documentedPrograms()) {
     await t.test(documented.name, { concurrency: true }, (t) => testProgram(t, folder, documented))
   }
+  await t.test('in a framework that starts the server', { concurrency: true }, (t) => testInFramework(t, folder))
 }
 
 async function testProgram(t: TestContext, folder: string, documented: Documented): Promise<void> {
   const { program, signals, cleanup, exitsOnError } = documented
   const tests: Promise<void>[] = []
-  const expect = (title: string, ending: string, expected: { code: number; steps: string[] }): void => {
-    const skip = process.platform === 'win32' && ending.includes('.kill(') && 'on Windows, kill() runs no handler'
-    const args = ['--input-type=module', '--eval', SERVICE + program + ending]
-    const check = async (): Promise<void> => {
-      const { code, output } = await run(process.execPath, args, folder)
-      const reported = output.match(/(?<=^step: ).*/gm) ?? []
-      assert.deepEqual({ code, steps: reported }, expected, `exit code ${code}:\n${output}`)
-    }
-    tests.push(t.test(title, { skip }, check))
+  const expect = (title: string, ending: string, expected: Outcome): void => {
+    tests.push(testOutcome(t, folder, title, program + ending, expected))
   }
 
   const steps = ['peer saw the leave', ...cleanup]
@@ -83,7 +106,44 @@ async function testProgram(t: TestContext, folder: string, documented: Documente
     expect(`${method}() in a teardown doesn't exit`, tearDown(method), { code: 7, steps: ['teardown finished'] })
   }
   if (exitsOnError) expect('an error exits with 1', FAIL, { code: 1, steps: cleanup })
+  if (cleanup.length > 0) {
+    const ending = `${LOGS_REJECTIONS}database.close = () => Promise.reject(new RangeError())${signalTwice('SIGTERM')}`
+    const expected = { code: 1, steps: ['peer saw the leave', 'cleaning up', 'logged RangeError'] }
+    expect('a cleanup that rejects is logged, and exits with 1', ending, expected)
+  }
   await Promise.all(tests)
+}
+
+async function testInFramework(t: TestContext, folder: string): Promise<void> {
+  const source = codeIn('recipes/frameworks.md#If the framework starts the server', 'ts', {
+    'Membership({': "Membership({ bind: '127.0.0.1:0',",
+    "['10.0.0.2', '10.0.0.3']": '[seed]',
+  })
+  const program = transformSync(source, { loader: 'ts' }).code
+  const tests: Promise<void>[] = []
+
+  for (const signal of ['SIGINT', 'SIGTERM']) {
+    const handled = program + frameworkHandling(signal) + signalWhenReady(signal)
+    const expected = { code: 0, steps: ['drained', 'peer saw the leave'] }
+    tests.push(testOutcome(t, folder, `${signal} stops the peer's calls before the hook runs`, handled, expected))
+  }
+
+  const unhandled = program + frameworkHandling('SIGTERM') + signalWhenReady('SIGINT')
+  tests.push(testOutcome(t, folder, 'Ctrl+C works if the framework ignores it', unhandled, { code: null, steps: [] }))
+
+  const badSeed = `${program.replace('[seed]', "['a:b']")}${LOGS_REJECTIONS}joinCluster()`
+  tests.push(testOutcome(t, folder, 'a failed join exits with 1', badSeed, { code: 1, steps: ['logged OptionsError'] }))
+  await Promise.all(tests)
+}
+
+/** Adds a subtest that runs a program inside the service. */
+function testOutcome(t: TestContext, folder: string, title: string, program: string, expected: Outcome): Promise<void> {
+  const skip = process.platform === 'win32' && program.includes('.kill(') && 'on Windows, kill() runs no handler'
+  return t.test(title, { skip }, async () => {
+    const { code, output } = await run(process.execPath, ['--input-type=module', '--eval', SERVICE + program], folder)
+    const steps = output.match(/(?<=^step: ).*/gm) ?? []
+    assert.deepEqual({ code, steps }, expected, `exit code ${code}:\n${output}`)
+  })
 }
 
 function documentedPrograms(): Documented[] {
@@ -97,7 +157,7 @@ function documentedPrograms(): Documented[] {
   // As the guide says, this block replaces the signal handlers and the `closed` listener.
   const shutDown = codeIn('guide/graceful-shutdown.md#Add your own cleanup', 'ts', {
     '// Await a running job and close your database here.':
-      "report('cleaning up'); await pause(); report('cleaned up')",
+      "report('cleaning up'); await database.close(); report('cleaned up')",
   })
   const withCleanup = guide.replace(/^for \(const signal.*^cluster\.on\('closed'.*?$/ms, shutDown)
   const cleanup = ['cleaning up', 'cleaned up']
