@@ -28,6 +28,20 @@ describe('a minority with expectedMembers', () => {
     await cluster.until(() => withKeys(cluster, minority).length === 2, { withinMs: 1600 })
   })
 
+  itForEachSeed(
+    'stops before its peers are declared dead, also if the cluster has grown beyond expectedMembers',
+    { file: import.meta.url, seeds: 1, checked: 0, options: { expectedMembers: 3, maxOutageMs: 20_000 } },
+    async (cluster) => {
+      await cluster.start(7)
+      await cluster.run(10_000)
+
+      const minority = ['m-1', 'm-2', 'm-3']
+      cutOff(cluster, minority)
+      await cluster.run(8000)
+      assert.deepEqual(withKeys(cluster, minority), [])
+    },
+  )
+
   itWithQuorum('stops pinging its peers once they are dead', 3, async (cluster) => {
     cutOff(cluster, ['m-1'])
     await cluster.run(120_000)

@@ -77,7 +77,7 @@ describe('another process with the name of this member', () => {
   })
 
   it('no name conflict: a record that has left, a stale record with our address, any record while we leave', () => {
-    const made = bench()
+    const made = listed()
     made.receive(suspect('m1', 5))
     made.swim.receiveRequest(1, pushPull([row('m1', WireState.left, 9, elsewhere)]), at(2))
     made.swim.receiveRequest(2, pushPull([row('m1', WireState.dead, 1)]), at(2))
