@@ -2,10 +2,25 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'
+import { MAX_MEMBERS } from '../../../../src/swim/members/member.ts'
 import { decodePacketMessage, encodeSwimMessage } from '../../../../src/wire/messages/swim-messages.ts'
-import { encodeTags, PROCESS_SUFFIX, withProcessId } from '../../../../src/wire/messages/tags.ts'
+import { encodeTags } from '../../../../src/wire/messages/tags.ts'
 import { type Alive, WireState } from '../../../../src/wire/types.ts'
-import { alive, at, bench, left, mapped, metaOf, pushPull, row, suspect, VERSIONS } from '../support.ts'
+import {
+  AGENT_VERSIONS,
+  alive,
+  at,
+  bench,
+  dead,
+  left,
+  mapped,
+  metaOf,
+  processWith,
+  pushPull,
+  row,
+  suspect,
+  VERSIONS,
+} from '../support.ts'
 
 describe('serf-behaviour §4.1: alive messages', () => {
   it('an alive message is rejected if a protocol version is 0, or the lowest is above the highest', () => {
@@ -39,9 +54,10 @@ describe('serf-behaviour §4.1: alive messages', () => {
   })
 
   it('an alive message that does not fit into a packet is rejected', () => {
-    const made = bench()
-    const node = 'n'.repeat(1400)
-    made.learn({ ...alive('m6', 1), node })
+    const made = bench(5, { maxPacketBytes: 800 })
+    // The name and the metadata are each within their own limit.
+    const node = 'n'.repeat(500)
+    made.learn(alive('m6', 1, { node, meta: new Uint8Array(500) }))
     assert.equal(made.swim.members.get(node), undefined)
     assert.deepEqual(made.delegate.codes(), ['message-invalid'])
   })
@@ -116,6 +132,20 @@ describe('serf-behaviour §4.1: alive messages', () => {
     assert.deepEqual(made.delegate.take(), ['suspected m2', 'recovered m2', 'updated m2'])
   })
 
+  it('new protocol versions are reported as an update', () => {
+    const made = bench()
+    made.receive(alive('m2', 2, { vsn: AGENT_VERSIONS }))
+    assert.deepEqual(made.delegate.take(), ['updated m2'])
+  })
+
+  it('the history shows a rejoin only for a member that was listed before', () => {
+    const made = bench()
+    made.learn(dead('m2', 1), alive('m2', 2), alive('m6', 1))
+
+    const hasRejoined = (name: string) => made.swim.history.of(name).some(({ kind }) => kind === 'rejoined')
+    assert.deepEqual([hasRejoined('m2'), hasRejoined('m6')], [true, false])
+  })
+
   it('`changedAt` is the time of the last change of the status, not of the incarnation', () => {
     const made = bench()
     made.now = 50
@@ -158,7 +188,6 @@ describe('serf-behaviour §4.1: names and addresses', () => {
 
 describe('D-52: a member that a push/pull lists as left', () => {
   const agent = { meta: encodeTags({}) }
-  const processWith = (id: number) => ({ meta: withProcessId(Uint8Array.of(...agent.meta, ...PROCESS_SUFFIX), id) })
   const [leaver, successor] = [processWith(1), processWith(2)]
 
   function statusAfter(listed: typeof agent, message: Alive, isSeed = true): string | undefined {
@@ -186,6 +215,27 @@ describe('D-52: a member that a push/pull lists as left', () => {
     const oversized = row('m7', WireState.left, 3, { ...leaver, name: 'x'.repeat(60_000) })
     made.pull(pushPull([row('m6', WireState.left, 3, leaver), oversized]))
     assert.equal(made.swim.state.leftBeforeJoin.size, 1)
+  })
+
+  it('is forgotten if the seed has already listed as many leaves as a cluster can have members', () => {
+    const made = bench()
+    const leave = row('m6', WireState.left, 3, leaver)
+    const earlierLeaves = Array.from({ length: MAX_MEMBERS }, (_, index) => ({ ...leave, name: `old-${index}` }))
+    made.pull(pushPull([...earlierLeaves, leave]))
+    made.advanceTo(500) // a long list is merged in slices
+
+    made.learn(alive('m6', 3, { ...leaver, node: 'old-0' }), alive('m6', 3, leaver))
+    assert.deepEqual([made.status('old-0'), made.status('m6')], [undefined, 'alive'])
+  })
+
+  it('is prompted to refute when its alive message arrives, if this member already listed it', () => {
+    const made = bench()
+    made.learn(alive('m6', 3, leaver))
+    made.pull(pushPull([row('m6', WireState.left, 3, leaver)]))
+    made.drain()
+
+    made.receive(alive('m6', 3, leaver))
+    assert.deepEqual(made.packets()[0]?.messages, [suspect('m6', 3, 'm1')])
   })
 
   it("is added if the list didn't come from a seed", () => {

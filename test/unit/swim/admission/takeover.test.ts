@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MAX_TAKEOVERS } from '../../../../src/swim/admission/takeover.ts'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
+import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
 import type { Alive } from '../../../../src/wire/types.ts'
 import { alive, at, type Bench, bench, dead, decodeStream, left, metaOf, suspect } from '../support.ts'
 
@@ -91,6 +92,28 @@ describe('an alive message with another address', () => {
     made.advanceTo(11_000)
     claim(made, elsewhere(50))
     assert.equal(pingsOf(made).length, 1)
+  })
+
+  it("doesn't wait for ten seconds after a name conflict if the name owner has left", () => {
+    const made = quietBench()
+    claim(made, elsewhere(50))
+    made.ack(pingsOf(made)[0]?.seqNo ?? 0)
+    assert.deepEqual(made.delegate.take(), ['conflict m2 10.0.0.77:7946'])
+
+    made.learn(left('m2', 1))
+    claim(made, elsewhere(50))
+    made.advanceTo(END_MS)
+    assert.deepEqual(made.delegate.take(), ['left m2', 'joined m2'])
+  })
+
+  it('causes a ping to a name owner that has long left, if its incarnation is too high for it to refute', () => {
+    const made = quietBench()
+    made.learn(alive('m2', INCARNATION_CEILING), left('m2', INCARNATION_CEILING))
+    made.advanceTo(END_MS)
+    made.drain()
+
+    claim(made, elsewhere(1))
+    assert.deepEqual([made.status('m2'), pingsOf(made)[0]?.to], ['left', at(2).key])
   })
 
   it('moves the name again at once if the new process has been killed too', () => {
