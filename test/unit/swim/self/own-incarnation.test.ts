@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import { INCARNATION_CEILING, MAX_INCARNATION } from '../../../../src/swim/validation.ts'
 import { type Alive, type PacketMessage, WireState } from '../../../../src/wire/types.ts'
-import { alive, at, Bench, bench, dead, left, mapped, metaOf, pushPull, row, suspect } from '../support.ts'
+import { alive, at, Bench, bench, dead, left, mapped, metaOf, processWith, pushPull, row, suspect } from '../support.ts'
 
 const CEILING = INCARNATION_CEILING
 
@@ -74,6 +74,51 @@ describe('serf-behaviour §4.5: refutation', () => {
     const [own] = waiting.takeBroadcasts().filter((message) => message.type === 'alive' && message.node === 'm1')
     assert.deepEqual(own, alive('m1', 1, { addr: mapped(at(1).ip) }))
     assert.deepEqual(waiting.delegate.take(), ['joined m2'])
+  })
+
+  it('a queued broadcast also gets the form of the address in a push/pull record', () => {
+    const made = new Bench()
+    const addr = mapped(at(1).ip)
+    made.pull(pushPull([row('m1', WireState.alive, 1, { addr })]))
+    assert.deepEqual(made.takeBroadcasts(), [alive('m1', 1, { addr })])
+  })
+
+  it("this member's alive message isn't retransmitted more often because peers gossip it back", () => {
+    const made = bench()
+    made.receive(suspect('m1', 1))
+    for (let transmits = 0; transmits < made.options.retransmitMult; transmits++) {
+      made.receive(alive('m1', 2))
+      assert.deepEqual(made.takeBroadcasts(), [alive('m1', 2)])
+    }
+    assert.deepEqual(made.takeBroadcasts(), [])
+  })
+
+  it('a peer gets the refutation directly only if it suspects this member or lists its earlier process', () => {
+    const current = processWith(2)
+    const earlier = processWith(1)
+
+    // This member has incarnation 1, so the messages with 0 are stale.
+    for (const incarnation of [0, 5]) {
+      for (const [message, receivers] of [
+        [suspect('m1', incarnation, 'm2'), [at(2).key]],
+        [alive('m1', incarnation, earlier), [at(2).key]],
+        [alive('m1', incarnation, current), []],
+      ] as const) {
+        const made = bench(5, current)
+        made.receiveFrom(at(2), message)
+        assert.deepEqual(
+          made.packets().map(({ to }) => to.key),
+          receivers,
+        )
+      }
+    }
+  })
+
+  it('the history attributes a suspicion in a push/pull to the sender, and not to this member', () => {
+    const made = bench()
+    made.pull(pushPull([row('m1', WireState.suspect, 1)]), false)
+    const suspicion = made.swim.history.of('m1').find((entry) => entry.kind === 'suspected-self')
+    assert.equal(suspicion?.by, at(2).key)
   })
 
   it('a stale or conflicting message does not change the form of this member’s address', () => {

@@ -1,6 +1,7 @@
 // Another process that has the name of this member (`own-name.ts`).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
 import { WireState } from '../../../../src/wire/types.ts'
 import { alive, at, type Bench, bench, pushPull, row, suspect } from '../support.ts'
 
@@ -28,6 +29,14 @@ describe('another process with the name of this member', () => {
       assert.equal(made.delegate.take().includes('conflict m1 10.0.0.77:7946'), !isAccepted)
       assert.deepEqual(made.delegate.codes(), isAccepted ? [] : ['name-rejected'])
     }
+  })
+
+  it("a conflict during the join isn't reported if this member leaves within the 5 seconds", () => {
+    const made = bench()
+    made.pull(pushPull([row('m1', WireState.alive, 3, elsewhere)]))
+    made.swim.leave(made.done(1))
+    made.passTo(5_000)
+    assert.deepEqual([made.delegate.take(), made.delegate.codes()], [['left m1'], []])
   })
 
   it('a warning names the conflicting address, its state, and the member that rejects this member', () => {
@@ -91,6 +100,12 @@ describe('another process with the name of this member', () => {
     const made = listed()
     made.swim.receiveRequest(1, pushPull([row('m1', WireState.alive, 1, elsewhere)]), at(2))
     assert.deepEqual([made.delegate.take(), made.delegate.codes()], [['conflict m1 10.0.0.77:7946'], []])
+  })
+
+  it("D-80: this member doesn't follow the name owner to an incarnation at which it couldn't refute", () => {
+    const made = bench()
+    made.pull(pushPull([row('m1', WireState.alive, INCARNATION_CEILING, elsewhere)]))
+    assert.equal(made.incarnation('m1'), 1)
   })
 
   it('D-80: this member raises its incarnation above that of the name owner, but only after a response', () => {
