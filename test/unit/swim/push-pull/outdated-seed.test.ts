@@ -1,14 +1,13 @@
 // What a joining member lists if the seed m7 says that m6 is dead, and then the seed m8 says that it's running.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { encodeTags, PROCESS_SUFFIX, withProcessId } from '../../../../src/wire/messages/tags.ts'
+import { encodeTags } from '../../../../src/wire/messages/tags.ts'
 import { type PushPullMember, WireState } from '../../../../src/wire/types.ts'
-import { at, bench, pushPull, row } from '../support.ts'
+import { at, bench, processWith, pushPull, row } from '../support.ts'
 
 const { alive, suspect, dead, left } = WireState
 
 const agent = { meta: encodeTags({}) }
-const processWith = (id: number) => ({ meta: withProcessId(Uint8Array.of(...agent.meta, ...PROCESS_SUFFIX), id) })
 const [crashed, successor, leaver] = [processWith(1), processWith(2), processWith(3)]
 
 const runningSeed = row('m7', alive, 1)
@@ -34,8 +33,11 @@ describe('D-52: a process that a seed lists as dead', () => {
     assert.equal(statusAfter({ m7: informed, m8: [leftSeed, row('m6', suspect, 2, crashed)] }), undefined)
   })
 
-  it("isn't added either if a seed that knows of no death responds in between", () => {
-    assert.equal(statusAfter({ m7: informed, m2: [row('m2', alive, 1)], m8: [leftSeed, outdated] }), undefined)
+  it("isn't added either if a seed that knows of no death, or of no leave, responds in between", () => {
+    for (const known of [[], [leftSeed], [death]]) {
+      const m2 = [row('m2', alive, 1), ...known]
+      assert.equal(statusAfter({ m7: informed, m2, m8: [leftSeed, outdated] }), undefined)
+    }
   })
 
   it('stays out for other seeds too if the seed that has left lists it as left', () => {
