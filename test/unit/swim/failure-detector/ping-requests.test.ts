@@ -33,6 +33,14 @@ describe('serf-behaviour §5.3: pings', () => {
     }
   })
 
+  it('a ping is acked even if a probe by this member has the same sequence number', () => {
+    const made = new Bench()
+    made.know(2)
+    const { seqNo } = made.untilProbe()
+    made.receiveFrom(at(2), ping('m1', seqNo))
+    assert.deepEqual(made.packets()[0]?.messages, [{ type: 'ack', seqNo, payload: null }])
+  })
+
   it('a ping for another member is not acked, and causes a warning a minute after the start', () => {
     const made = new Bench()
     const receive = (): readonly string[] => {
@@ -179,6 +187,14 @@ describe('serf-behaviour §5.3: indirect pings', () => {
     assert.equal(made.packets().length, 1)
   })
 
+  it('pings that this member sends for itself do not count towards the limit', () => {
+    const made = new Bench()
+    for (let count = 0; count < 1024; count++) made.swim.ping('m2', at(2), () => {})
+    made.effects()
+    made.receiveFrom(REQUESTER, indirectPing('m3', 1))
+    assert.deepEqual([made.packets().length, made.delegate.codes()], [1, []])
+  })
+
   it('an acked indirect ping no longer counts towards the limit', () => {
     const made = new Bench()
     for (let number = 0; number < 128; number++) made.receiveFrom(REQUESTER, indirectPing('m3', number))
@@ -211,7 +227,8 @@ describe('serf-behaviour §5.3: indirect pings', () => {
     const made = new Bench()
     const invalid = { message: indirectPing('m3', 1, { target: new Uint8Array(3) }), bytes: new Uint8Array(0) }
     made.swim.receivePacket([invalid], REQUESTER)
-    made.receiveFrom(REQUESTER, indirectPing('m3', 1, { node: 'n'.repeat(1390) }))
+    // A name may have 500 characters, but each of these takes three bytes.
+    made.receiveFrom(REQUESTER, indirectPing('m3', 1, { node: '€'.repeat(500) }))
     assert.deepEqual(made.effects(), [])
     made.advanceTo(900)
     assert.deepEqual(made.effects(), [])
