@@ -19,6 +19,17 @@ describe('serf-behaviour §4 hardening: a member that does not know that it is s
     }
   })
 
+  it('gets a suspect message when it pings this member', () => {
+    for (const message of [suspect('m2', 1), dead('m2', 1), left('m2', 1)]) {
+      const made = bench()
+      made.learn(message)
+      made.drain()
+      made.receiveFrom(at(2), ping('m1', 7))
+      const [sent] = made.packets()
+      assert.deepEqual([sent?.to.key, sent?.messages], [at(2).key, [suspect('m2', 1, 'm1')]])
+    }
+  })
+
   it('is notified at most once per probe interval, and not while it is alive', () => {
     const made = bench()
     made.learn(dead('m2', 5), dead('m3', 5))
