@@ -1,7 +1,7 @@
 // A cluster keeps checking its seeds, and contacts the addresses at which no member is present.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
-import { ips, type Pod, QUIET, World } from './support.ts'
+import { describe, it, mock } from 'node:test'
+import { ips, type Pod, QUIET, scenario, World } from './support.ts'
 
 const count = (pods: readonly Pod[], ip: string): number =>
   pods.flatMap(({ dialled }) => dialled).filter((key) => key.startsWith(ip)).length
@@ -54,6 +54,41 @@ describe('D-10: the cost of checking the seeds', () => {
     assert.ok(Math.abs(pod.dialled.length - 400) < 60, `${pod.dialled.length} connections`)
   })
 
+  scenario("includes no pings to a seed that's down", async (world) => {
+    const pods = await world.deploy('web', ips(0, 2), QUIET)
+    world.machineAt('10.8.0.1')
+    world.dns('web', [...ips(0, 2), '10.8.0.1'])
+    await world.run(30_000)
+    assert.ok(count(pods, '10.8.0.1') > 0)
+    assert.ok(pods.every(({ sentTo }) => !sentTo.has('10.8.0.1:7946')))
+  })
+
+  for (const [when, list] of [
+    ['after the search', []],
+    ['while a round waits for a silent seed', ['10.8.0.1']],
+  ] as const)
+    scenario(`doesn't rise if a peer joins ${when}`, async (world) => {
+      const pod = world.add('10.0.0.1')
+      const seeds = mock.fn(() => list)
+      void pod.join(seeds)
+      await world.run(100)
+
+      void world.add('10.0.0.2').join(['10.0.0.1'])
+      await world.run(500) // The next regular round is at least a second after the first.
+      assert.deepEqual([pod.size, seeds.mock.callCount()], [2, 1])
+    })
+
+  scenario('is nothing once the member is leaving, even in the middle of a round', async (world) => {
+    const pod = world.add('10.0.0.1')
+    const seeds = mock.fn(() => ips(8, 30))
+    void pod.join(seeds)
+    await world.run(100) // The round has begun with four of the seeds.
+
+    await world.beginSlowLeave(pod)
+    await world.run(15_000)
+    assert.deepEqual([pod.status, pod.dialled.length, seeds.mock.callCount()], ['leaving', 4, 1])
+  })
+
   it('is one connection at a time to an address that is silent', async () => {
     const world = new World()
     const pod = world.add('10.0.0.1')
@@ -62,6 +97,16 @@ describe('D-10: the cost of checking the seeds', () => {
     assert.ok(pod.dialled.length >= 8 && pod.dialled.length <= 10, `${pod.dialled.length} connections`)
     assert.match(pod.warnings[0] ?? '', /could not join: 10\.8\.0\.1:7946/)
   })
+})
+
+scenario("a single missing seed is retried in every round: the member's own address takes no turn", async (world) => {
+  await world.deploy('web', ['10.0.0.1'], QUIET)
+  world.machineAt('10.8.0.1')
+  const pod = world.add('10.0.0.2', QUIET)
+  const seeds = mock.fn(() => [...ips(0, 2), '10.8.0.1'])
+  await world.finish(pod.join(seeds))
+  await world.run(60_000)
+  assert.equal(count([pod], '10.8.0.1'), seeds.mock.callCount())
 })
 
 describe('a cluster finds', () => {
@@ -122,6 +167,38 @@ it('D-83: the address of a member that has just left is spared, because another 
     web.map(({ size }) => size),
     [3, 3, 3],
   )
+})
+
+for (const [when, before, after] of [
+  ["the running seed's name resolves after that address", ['web'], ['10.0.0.2', 'web']],
+  ['the previous round had no seeds', [], ips(0, 2)],
+] as const)
+  scenario(`D-83: the address of a member that has left is spared even if ${when}`, async (world) => {
+    const [, gone] = await world.deploy('web', ips(0, 2), QUIET)
+    const pod = world.add('10.0.0.3', QUIET)
+    let seeds: readonly string[] = ['web']
+    await world.finish(pod.join(() => seeds))
+    await world.finish((gone as Pod).leave())
+    seeds = before
+    await world.run(10_000)
+
+    seeds = after
+    pod.dialled.length = 0
+    await world.run(10_000)
+    assert.equal(count([pod], '10.0.0.2'), 0)
+  })
+
+scenario('a searching member with a peer takes the whole list of a seed that a later round finds', async (world) => {
+  const pod = world.add('10.1.0.1')
+  await world.finish(world.add('10.1.0.2').start())
+  await world.finish(pod.join(['10.1.0.2', 'web']))
+  await world.deploy('running', ips(0, 2))
+
+  // If the member pinged the seed's peer before listing it, it would be ready without that peer.
+  world.simulation.network.links.addRule(({ from }) => (from === '10.0.0.2' ? { delayMs: 200 } : 'pass'))
+  world.dns('web', ['10.0.0.1'])
+  await world.until(() => pod.isReady, { everyMs: 0 })
+  assert.equal(pod.size, 4)
 })
 
 it('the members in the snapshot are contacted until another member is present, and then no more', async () => {

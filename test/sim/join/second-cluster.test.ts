@@ -1,20 +1,13 @@
 // Two clusters in one machine's port range merge (docs/reference/limits.md#joining), and looking for the second one
 // doesn't harm whatever else has a port there.
 import assert from 'node:assert/strict'
-import { describe, it } from 'node:test'
+import { describe } from 'node:test'
 import type { MembershipOptions } from '../../../src/index.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
-import { seeds } from '../support/seeds.ts'
-import { ips, type Pod, World } from './support.ts'
+import { ips, type Pod, scenario, type World } from './support.ts'
 
 const [A, B, C] = ips(0, 3) as [string, string, string]
 const BIND = '0.0.0.0:7946-7961'
-
-function scenario(title: string, run: (world: World) => Promise<void>): void {
-  it(title, async () => {
-    for (const seed of seeds(1)) await run(new World(seed))
-  })
-}
 
 /** Starts processes on machine A, one after the other. */
 async function start(world: World, count: number): Promise<Pod[]> {
@@ -136,6 +129,15 @@ describe('looking for a second cluster', () => {
     assert.ok(Math.abs(packets - 4 * 30) < 30, `${packets} packets`)
     const dialled = pods.flatMap((pod) => pod.dialled)
     assert.ok(dialled.length < 15 && dialled.every((address) => /:794[67]$/.test(address)), dialled.join())
+  })
+
+  scenario("doesn't extend to the port range of a peer at another address of the machine", async (world) => {
+    await world.finish(world.add(B).join([]))
+    const pod = world.add(A, { bind: `${A}:7946-7961` })
+    pod.host.ownAddresses = () => [A, B].map((ip) => parseIp(ip)!)
+    await world.finish(pod.join([B]))
+    await world.run(10_000)
+    assert.deepEqual([...pod.sentTo], [`${B}:7946`])
   })
 
   scenario("doesn't make a member ready before its join", async (world) => {

@@ -81,6 +81,17 @@ describe("with the machine's own name as the seed", () => {
     await untilOneCluster(world, [...running, ...pods])
   })
 
+  scenario("a process without a port range doesn't warn if allowedCidrs excludes its address", async (world) => {
+    const pods = await boot(world, A, ['own-name'], { count: 1, bind: A, allowedCidrs: [`${B}/32`] })
+    assert.doesNotMatch(warningsOf(pods).join(), /port range/)
+  })
+
+  scenario('a process stops warning that allowedCidrs excludes its address once it has a peer', async (world) => {
+    await boot(world, B, [B], { count: 1 })
+    const pods = await boot(world, A, ['own-name', B], { count: 1, allowedCidrs: [`${B}/32`] })
+    assert.doesNotMatch((await record(world, pods, 'warnings', 30_000)).join(), /port range/)
+  })
+
   for (const ip of [A, '0.0.0.0']) {
     scenario(`each process warns if allowedCidrs excludes its address, with ${ip} in bind`, async (world) => {
       const pods = await boot(world, A, ['own-name'], { bind: `${ip}:${PORTS}`, allowedCidrs: ['192.168.0.0/16'] })
@@ -98,6 +109,11 @@ scenario('behind NAT, the inside address is tried only during the search', async
 
   await world.run(1000)
   assert.deepEqual((await record(world, pods, 'dialled', MINUTE)).filter(isInside), [])
+})
+
+scenario('a process keeps trying its range at the IP in bind, if it advertises another interface', async (world) => {
+  const pods = await boot(world, A, [C], { count: 1, bind: `${A}:${PORTS}`, advertise: C, interfaces: [A, C] })
+  assert.ok((await record(world, pods, 'dialled', 10_000)).includes(`${A}:7947`))
 })
 
 describe('processes that know only their own machine', () => {
@@ -228,6 +244,12 @@ describe('a machine that reboots with snapshots', () => {
     await world.run(MINUTE)
     assert.equal(retired.size, 1)
     assert.deepEqual(warningsOf(after), [])
+  })
+
+  scenario('finds its other process through them, without any seed', async (world) => {
+    const before = await boot(world, A, [A], setup)
+    await world.finish(Promise.all(before.map((pod) => pod.leave())))
+    await untilOneCluster(world, await boot(world, A, [], setup))
   })
 
   scenario('stops using them once it has a peer, if they list no other machine', async (world) => {

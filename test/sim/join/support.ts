@@ -1,5 +1,6 @@
 // Members with addresses, seeds and DNS names of the test's choice, and a record of what each one dials. Several
 // can share a machine, and each has its own event loop.
+import { it } from 'node:test'
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
@@ -7,6 +8,7 @@ import { EventLoop } from '../../../src/sim/machine/event-loop.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
+import { seeds } from '../support/seeds.ts'
 
 /** With these options, a member opens connections only to its seeds, and to the four peers that watch it. */
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
@@ -21,6 +23,8 @@ export interface Pod extends Membership {
   readonly loop: EventLoop
   /** The `ip:port` of each connection that it has opened. */
   readonly dialled: string[]
+  /** The `ip:port` of each address that it has sent a packet to. */
+  readonly sentTo: Set<string>
   readonly warnings: string[]
 }
 
@@ -62,6 +66,7 @@ export class World extends Cluster {
   add(ip: string, options: MembershipOptions = {}): Pod {
     const host = this.simulation.host(this.#withOwnLoop(ip))
     const [dialled, warnings]: [string[], string[]] = [[], []]
+    const sentTo = new Set<string>()
     const bind = host.bind.bind(host)
     host.bind = async (address, handlers) => {
       const transport = await bind(address, handlers)
@@ -71,12 +76,15 @@ export class World extends Cluster {
         return dial(this.#route(ip, to), streamHandlers)
       }
       const send = transport.send.bind(transport)
-      transport.send = (packet, to, refused) => send(packet, this.#route(ip, to), refused)
+      transport.send = (packet, to, refused) => {
+        sentTo.add(to.key)
+        return send(packet, this.#route(ip, to), refused)
+      }
       return transport
     }
     const member = new Membership({ bind: `${ip}:7946`, host, ...options })
     member.on('warning', ({ message }) => warnings.push(message))
-    return Object.assign(member, { host, loop: host.machine.loop, dialled, warnings })
+    return Object.assign(member, { host, loop: host.machine.loop, dialled, sentTo, warnings })
   }
 
   /** Starts members that have each other under the DNS name `name`, and waits until they know each other. */
@@ -93,6 +101,14 @@ export class World extends Cluster {
     loop.pause()
     await this.sleep(ms)
     loop.resume()
+  }
+
+  /** Begins a graceful shutdown that takes 20 s, because a message handler never finishes. */
+  async beginSlowLeave(pod: Pod): Promise<void> {
+    pod.onMessage('work', () => new Promise(() => {}))
+    pod.send(pod.local.name, 'work').catch(() => {})
+    await this.run(1)
+    void pod.leave()
   }
 
   dns(name: string, ips: readonly string[]): void {
@@ -132,6 +148,13 @@ export class World extends Cluster {
     }
     return to.host !== fromIp && this.rejects(fromIp, to.host) ? new Address(to.ip, CLOSED_PORT) : to
   }
+}
+
+/** Declares a test that gets a new world. `SEED=17` in the environment runs it with another random seed. */
+export function scenario(title: string, run: (world: World) => Promise<void>): void {
+  it(title, async () => {
+    for (const seed of seeds(1)) await run(new World(seed))
+  })
 }
 
 /** Returns `count` addresses in the network 10.`net`.0.0. */
