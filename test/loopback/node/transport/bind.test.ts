@@ -79,6 +79,16 @@ describe('node/transport/transport.ts bind', () => {
     await transport.close()
   })
 
+  it("if IPv6 sockets can't reach IPv4, binds 0.0.0.0 instead of ::, but not instead of ::1", WITH_IPV6, async (t) => {
+    t.mock.method(dgram.Socket.prototype, 'connect', (_port: number, _host: string, done: (error: Error) => void) => {
+      process.nextTick(done, new Error('connect ENETUNREACH'))
+    })
+
+    const wildcard = await bind(at('::'), handlers())
+    const loopback = await bind(at('::1'), handlers())
+    assert.deepEqual([wildcard.local.host, loopback.local.host], ['0.0.0.0', '::1'])
+  })
+
   it('`close` is idempotent, and the port is free when it resolves', LIMIT, async () => {
     const before = openResources()
     const first = await bind(at('127.0.0.1'), handlers())

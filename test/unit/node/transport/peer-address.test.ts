@@ -18,8 +18,11 @@ describe('node/transport/peer-address.ts', () => {
 
   it('returns `undefined` without a valid address', () => {
     assert.equal(addressOf(undefined, 7), undefined)
-    assert.equal(addressOf('10.0.0.1', undefined), undefined)
     assert.equal(addressOf('nonsense', 7), undefined)
+
+    // The port is required even for a host that we've seen before.
+    assert.ok(addressOf('10.0.0.1', 7))
+    assert.equal(addressOf('10.0.0.1', undefined), undefined)
   })
 
   it('a socket for one address family sends only to that family', () => {
