@@ -8,6 +8,7 @@ import {
   alive,
   dead,
   joinIntent,
+  joinThroughGhost,
   leaveIntent,
   leaveMessage,
   type Machine,
@@ -347,6 +348,18 @@ describe('forged and excessive intents', () => {
 })
 
 describe('the leave of this member', () => {
+  it('is not cancelled by its own join intent, which had to wait for its name to be free', () => {
+    const { mesh, us } = withPeer()
+    joinThroughGhost(mesh, us, [alive(2), alive(3, 1, { node: 'us' })])
+    mesh.call(us, (serf) => serf.announceJoin())
+
+    // The cluster now lists this process under the name.
+    mesh.feed(us, alive(1, 1, { node: 'us' }))
+    mesh.call(us, (serf) => serf.leave())
+    mesh.run(5000)
+    assert.deepEqual(new Set(mesh.gossiped('us').map(({ type }) => type)), new Set(['leave']))
+  })
+
   it('is not cancelled by a join intent from others', () => {
     const { mesh, us } = withPeer()
     mesh.call(us, (serf) => serf.leave())
