@@ -4,6 +4,8 @@ import { describe, it } from 'node:test'
 import type { Cluster, SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { partitionOf } from '../../explore/quorum/plans.ts'
 import { runPartition } from '../../explore/quorum/run.ts'
+import { decodePacket, type Ping } from '../../wire.ts'
+import { record } from '../support/recording.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 describe('a minority with expectedMembers', () => {
@@ -41,6 +43,18 @@ describe('a minority with expectedMembers', () => {
       assert.deepEqual(withKeys(cluster, minority), [])
     },
   )
+
+  itWithQuorum('pings three silent peers in each round, even while more probes fail', 12, async (cluster) => {
+    for (const name of cluster.names.slice(3)) cluster.pause(name)
+    // A repeated ping has the sequence number of the first one, which tells it from a new probe.
+    const earlierPings = await pingsWithin(cluster, 'm-1', 10_000)
+    const seqNos = new Set(earlierPings.map(({ seqNo }) => seqNo))
+
+    for (let round = 0; round < 20; round++) {
+      const pings = await pingsWithin(cluster, 'm-1', 500)
+      assert.equal(pings.filter(({ seqNo }) => seqNos.has(seqNo)).length, 3, `round ${round}`)
+    }
+  })
 
   itWithQuorum('stops pinging its peers once they are dead', 3, async (cluster) => {
     cutOff(cluster, ['m-1'])
@@ -92,6 +106,26 @@ describe('a minority with expectedMembers', () => {
     assert.equal(await shareWithKeys(cluster, ['m-1'], 5000), 0)
   })
 
+  itWithQuorum(
+    'does not take its keys back as the check begins, before it has pinged all peers',
+    12,
+    async (cluster) => {
+      // The pause makes the member give up its keys before its first probe fails.
+      cutOff(cluster, ['m-1'])
+      cluster.pause('m-1')
+      await cluster.run(3000)
+      cluster.resume('m-1')
+      await cluster.until(() => suspectsPeer(cluster, 'm-1'))
+      assert.deepEqual(withKeys(cluster, ['m-1']), [])
+
+      cluster.heal()
+      cutOff(cluster, ['m-1', 'm-2'])
+      await cluster.finish(cluster.member('m-2').serf.ping('m-1'))
+
+      assert.equal(await shareWithKeys(cluster, ['m-1'], 5000), 0)
+    },
+  )
+
   itWithQuorum('does not count peers that it hears from, but cannot reach', 3, async (cluster) => {
     const peers = ['m-2', 'm-3']
     for (const peer of peers) cluster.cut('m-1', peer, { isOneWay: true })
@@ -118,6 +152,29 @@ describe('a majority with expectedMembers', () => {
       const packets = await packetsOfBusiest(cluster, 100)
       assert.ok(packets < 25, `${packets} packets in 100 ms`)
     }
+  })
+
+  itForEachSeed(
+    'keeps its keys when a probe fails, even if it had no quorum when it was last asked',
+    { file: import.meta.url, seeds: 1, checked: 0, options: { expectedMembers: 3 } },
+    async (cluster) => {
+      await cluster.start(1)
+      assert.deepEqual(withKeys(cluster, ['m-1']), [])
+      await cluster.start(2)
+      await cluster.run(10_000)
+
+      await failOneProbe(cluster, 'm-1')
+      assert.deepEqual(withKeys(cluster, ['m-1']), ['m-1'])
+    },
+  )
+
+  itWithQuorum('pings four more peers for each lost ping, and then stops', 26, async (cluster) => {
+    await failOneProbe(cluster, 'm-1')
+
+    // The check's first four pings were lost, so it pings 16 more peers, or 12 if one of the four is the suspect, which
+    // refutes and acks in time. Failure detection pings up to three.
+    const count = await peersPingedWithin(cluster, 'm-1', 1200)
+    assert.ok(count >= 12 && count <= 19, `${count} peers`)
   })
 
   itWithQuorum('keeps its keys if just under half fail', 5, async (cluster) => {
@@ -186,6 +243,20 @@ describe('a majority with expectedMembers', () => {
   })
 })
 
+itForEachSeed(
+  'without expectedMembers, a failed probe starts no check',
+  { file: import.meta.url, seeds: 1, checked: 0 },
+  async (cluster) => {
+    await cluster.start(10)
+    await cluster.run(10_000)
+    await failOneProbe(cluster, 'm-1')
+
+    // Failure detection pings up to three peers.
+    const count = await peersPingedWithin(cluster, 'm-1', 1200)
+    assert.ok(count <= 3, `${count} peers`)
+  },
+)
+
 /** Declares a test with `size` members that have settled. `maxPauseMs` keeps a blocked peer listed for 20 s. */
 function itWithQuorum(title: string, size: number, run: (cluster: Cluster) => Promise<void>): void {
   const options: SimMemberOptions = { expectedMembers: size, maxPauseMs: 20_000 }
@@ -199,6 +270,19 @@ function itWithQuorum(title: string, size: number, run: (cluster: Cluster) => Pr
 
 function cutOff(cluster: Cluster, minority: readonly string[]): void {
   cluster.partition([minority, cluster.names.filter((name) => !minority.includes(name))])
+}
+
+/** Drops what a member sends until one of its probes fails. The first pings of its check are lost too. */
+async function failOneProbe(cluster: Cluster, name: string): Promise<void> {
+  const peers = cluster.names.filter((peer) => peer !== name)
+  for (const peer of peers) cluster.cut(name, peer, { isOneWay: true })
+  await cluster.until(() => suspectsPeer(cluster, name))
+  cluster.heal()
+}
+
+function suspectsPeer(cluster: Cluster, name: string): boolean {
+  const members = cluster.member(name).members()
+  return members.some(({ state }) => state === 'suspect')
 }
 
 function withKeys(cluster: Cluster, names: readonly string[]): string[] {
@@ -227,6 +311,20 @@ async function sentWithin(cluster: Cluster, name: string, ms: number) {
   await cluster.run(ms)
   const after = sentBy(cluster, name)
   return { packets: after.packets - before.packets, dials: after.dials - before.dials }
+}
+
+/** Runs the cluster, and returns the pings that a member has sent over UDP meanwhile. */
+async function pingsWithin(cluster: Cluster, name: string, ms: number): Promise<Ping[]> {
+  const { packets } = record(cluster)
+  await cluster.run(ms)
+  const messages = packets.flatMap((packet) => decodePacket(packet).messages)
+  return messages.flatMap(({ message }) => (message.type === 'ping' && message.sourceNode === name ? [message] : []))
+}
+
+/** Runs the cluster, and returns how many peers a member has pinged meanwhile. */
+async function peersPingedWithin(cluster: Cluster, name: string, ms: number): Promise<number> {
+  const pings = await pingsWithin(cluster, name, ms)
+  return new Set(pings.map(({ node }) => node)).size
 }
 
 /** Runs the cluster, and returns the most packets that any member has sent meanwhile. */

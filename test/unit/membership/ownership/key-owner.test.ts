@@ -25,6 +25,14 @@ describe('highestScores', () => {
     assert.deepEqual(highestScores('key', [], 1), [])
   })
 
+  it('orders members with the same score by name, whatever the order of the list', () => {
+    // These two words have the same FNV-1a hash, and the empty key adds nothing to it.
+    const tied = membersNamed('costarring', 'liquid')
+    for (const members of [tied, tied.toReversed()]) {
+      assert.deepEqual(namesOf(highestScores('', members, 2)), ['liquid', 'costarring'])
+    }
+  })
+
   it('gives each member an equal share of the keys, and each second owner too', () => {
     const counts = new Map<string, number>()
     for (const key of keys) {
