@@ -138,7 +138,8 @@ async function testInFramework(t: TestContext, folder: string): Promise<void> {
 
 /** Adds a subtest that runs a program inside the service. */
 function testOutcome(t: TestContext, folder: string, title: string, program: string, expected: Outcome): Promise<void> {
-  const skip = process.platform === 'win32' && program.includes('.kill(') && 'on Windows, kill() runs no handler'
+  const sendsSignal = program.includes("process.kill(process.pid, 'SIG")
+  const skip = process.platform === 'win32' && sendsSignal && 'on Windows, kill() runs no handler'
   return t.test(title, { skip }, async () => {
     const { code, output } = await run(process.execPath, ['--input-type=module', '--eval', SERVICE + program], folder)
     const steps = output.match(/(?<=^step: ).*/gm) ?? []

@@ -129,7 +129,7 @@ describe('a member whose only seed has its name', () => {
       assert.equal(pod.isReady, false)
     })
 
-  scenario('keeps waiting if a vote without votes ends during a ping that gets no ack', async (world) => {
+  scenario('keeps waiting if nobody votes on the name, and the vote ends during a lost ping', async (world) => {
     const { pod } = await setUp(world)
     void pod.join([OLD])
     await world.run(2300) // With packet loss from now on, the member is in such a ping when the vote ends, after 8 s.

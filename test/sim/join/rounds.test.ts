@@ -99,7 +99,7 @@ describe('D-10: the cost of checking the seeds', () => {
   })
 })
 
-scenario("a single missing seed is retried in every round: the member's own address takes no turn", async (world) => {
+scenario('the only missing seed is retried in every round, even if the member is a seed itself', async (world) => {
   await world.deploy('web', ['10.0.0.1'], QUIET)
   world.machineAt('10.8.0.1')
   const pod = world.add('10.0.0.2', QUIET)

@@ -9,7 +9,7 @@ export interface Recording {
   readonly sides: { readonly role: StreamRole; readonly writes: Uint8Array[] }[]
 }
 
-/** Records the traffic of all members that start from now on. */
+/** Records all packets from now on, and the TCP connections of the members that start from now on. */
 export function record({ simulation: { network } }: Cluster): Recording {
   const recording: Recording = { packets: [], sides: [] }
   const tap = (stream: Stream, role: StreamRole): Stream => {

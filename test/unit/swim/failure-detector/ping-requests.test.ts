@@ -227,7 +227,7 @@ describe('serf-behaviour §5.3: indirect pings', () => {
     const made = new Bench()
     const invalid = { message: indirectPing('m3', 1, { target: new Uint8Array(3) }), bytes: new Uint8Array(0) }
     made.swim.receivePacket([invalid], REQUESTER)
-    // A name may have 500 characters, but each of these takes three bytes.
+    // This name is within the limit of 512 characters, but each of them takes three bytes.
     made.receiveFrom(REQUESTER, indirectPing('m3', 1, { node: '€'.repeat(500) }))
     assert.deepEqual(made.effects(), [])
     made.advanceTo(900)

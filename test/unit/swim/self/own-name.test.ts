@@ -91,9 +91,8 @@ describe('another process with the name of this member', () => {
     made.swim.receiveRequest(1, pushPull([row('m1', WireState.left, 9, elsewhere)]), at(2))
     made.swim.receiveRequest(2, pushPull([row('m1', WireState.dead, 1)]), at(2))
     made.swim.leave(made.done(1))
-    made.delegate.take()
     made.swim.receiveRequest(3, pushPull([row('m1', WireState.dead, 9, elsewhere)]), at(2))
-    assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
+    assert.deepEqual([made.delegate.take(), made.delegate.codes()], [['left m1'], []])
   })
 
   it('once a peer lists this member, a conflict is reported immediately, and is no rejection', () => {
