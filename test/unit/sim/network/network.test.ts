@@ -68,6 +68,16 @@ describe('sim/network packets', () => {
     assert.deepEqual(refusals, { own: 20, other: 6 })
   })
 
+  it('ICMP errors count against the rate limit even if the sender does not wait for them', async () => {
+    const { simulation, a, b } = await pair()
+    const closedPort = new Address(b.address.ip, 99)
+    let refusals = 0
+    for (let count = 0; count < 4; count++) a.transport.send(utf8('x'), closedPort)
+    for (let count = 0; count < 4; count++) a.transport.send(utf8('x'), closedPort, () => refusals++)
+    await simulation.run(100)
+    assert.equal(refusals, 2)
+  })
+
   it('packets that are too long for UDP fail later', async () => {
     const { simulation, a, b } = await pair()
     a.transport.send(new Uint8Array(65_508), b.address)
