@@ -10,7 +10,7 @@ import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
 import { seeds } from '../support/seeds.ts'
 
-/** With these options, a member opens connections only to its seeds, and to the four peers that watch it. */
+/** With these options, a member opens connections only to its seeds, and to the peers that watch it. */
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
 
 const CLOSED_PORT = 1

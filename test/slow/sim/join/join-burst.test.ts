@@ -46,11 +46,11 @@ describe('members that join within a second', () => {
 
   it('start a few additional push/pulls each, and then no more', async () => {
     // No periodic push/pull runs during this test. So each stream is an additional one, apart from the two of a join, and
-    // four connections for messages.
+    // the 19 connections to watchers.
     await using cluster = await startAll(120, 1, { internal: { pushPullIntervalMs: 36_000_000 } })
     const { streams } = cluster.simulation.network.traffic
     await cluster.run(5_000)
-    const perMember = streams.dialled / 120 - 6
+    const perMember = streams.dialled / 120 - 2 - 19
     assert.ok(perMember > 0 && perMember < 4, `${perMember} per member`)
     const before = streams.dialled
     await cluster.run(20_000)
