@@ -44,6 +44,21 @@ it('the member whose clock is behind reports the others', async () => {
   }
 })
 
+it('a newcomer whose clock is behind reports that, although no peer dials it', async () => {
+  await using cluster = new Cluster({ seed: 1 })
+  await cluster.start(5)
+  await cluster.run(4000)
+  const host = cluster.simulation.host(cluster.simulation.machine('odd', '10.0.9.9'))
+  const timeOfDay = host.timeOfDay.bind(host)
+  host.timeOfDay = () => timeOfDay() - 60_000
+  const odd = new Membership({ name: 'odd', bind: '10.0.9.9:7946', host }).on('warning', () => {})
+
+  await cluster.finish(odd.join(['10.0.0.1']))
+  await cluster.run(1000)
+  assert.ok((odd.stats().warnings['clock-differs'] ?? 0) >= 5, 'a warning for each peer')
+  await cluster.finish(odd.destroy())
+})
+
 it('`stats` counts events and messages, and says whether the member owns keys', async () => {
   const cluster = new Cluster({ seed: 1 })
   await cluster.start(3)
