@@ -23,12 +23,12 @@ const [first, ...others] = members as [Membership, ...Membership[]]
 
 await first.join(seeds)
 for (const member of others) await member.join([first.local.address])
-await untilAllList(names.length)
-// The members connect to each other first, before the test adds peers on another machine.
+await untilMemberCountIs(names.length)
+// Let the members dial each other before the test adds peers on another machine.
 await sleep(100)
 writeSync(1, `${first.local.address}\n`)
 
-await untilAllList(clusterSize)
+await untilMemberCountIs(clusterSize)
 if (broadcasts) await first.sendToAll('work')
 await sleep(CONNECT_MS)
 
@@ -41,6 +41,6 @@ writeSync(1, 'blocked\n')
 Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXIT_AFTER_MS)
 process.exit(1)
 
-async function untilAllList(count: number): Promise<void> {
+async function untilMemberCountIs(count: number): Promise<void> {
   while (members.some((member) => member.members().length < count)) await sleep(20)
 }

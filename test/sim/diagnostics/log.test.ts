@@ -44,7 +44,7 @@ it('the member whose clock is behind reports the others', async () => {
   }
 })
 
-it('a newcomer whose clock is behind reports that, although no peer dials it', async () => {
+it('a newcomer whose clock is behind reports each peer that it dials', async () => {
   await using cluster = new Cluster({ seed: 1 })
   await cluster.start(5)
   await cluster.run(4000)

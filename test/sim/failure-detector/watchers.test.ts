@@ -10,7 +10,7 @@ const SETUP = { file: import.meta.url, seeds: 1, checked: 0, options: NO_PUSH_PU
 describe('D-100: idle connections', () => {
   for (const processesPerMachine of [1, 12]) {
     itForEachSeed(
-      `are one for each pair, plus four that each member opens in any case (${processesPerMachine} per machine)`,
+      `are one for each pair, but each member opens at least four (${processesPerMachine} per machine)`,
       { ...SETUP, processesPerMachine },
       async (cluster) => {
         await startInTurn(cluster, 5)
@@ -35,10 +35,10 @@ describe('D-100: idle connections', () => {
     await cluster.run(15_000)
     assert.equal(openConnections(cluster), 32 * 24)
     assert.equal(streams.dialled, dialledBefore, 'no connection is replaced')
-    for (const name of cluster.names) {
-      const incomingCount = cluster.member(name).stats().streamsOpen - 24
-      assert.ok(incomingCount >= 10, `${incomingCount} peers have kept their connection to ${name}`)
-    }
+
+    const incomingCounts = cluster.names.map((name) => cluster.member(name).stats().streamsOpen - 24)
+    const unevenCounts = incomingCounts.filter((count) => Math.abs(count - 24) > 5)
+    assert.ok(unevenCounts.length < 6, `incoming connections: ${incomingCounts}`)
   })
 
   itForEachSeed('from failed machines are replaced, although they never close', SETUP, async (cluster) => {

@@ -2,7 +2,7 @@
 import type { Cluster, SimMemberOptions } from '../../../src/sim/cluster.ts'
 
 /** Options without periodic push/pulls, whose connections would be counted too. */
-export const NO_PUSH_PULLS: SimMemberOptions = { internal: { pushPullIntervalMs: 36_000_000 } }
+export const NO_PUSH_PULLS: SimMemberOptions = { internal: { pushPullIntervalMs: 0 } }
 
 /** Starts members one by one, so that each dials up to 24 earlier ones. The first five all dial each other. */
 export async function startInTurn(cluster: Cluster, count: number): Promise<void> {

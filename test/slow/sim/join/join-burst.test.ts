@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
-import { openConnections } from '../../../sim/support/connections.ts'
+import { NO_PUSH_PULLS, openConnections } from '../../../sim/support/connections.ts'
 import { seeds } from '../../../sim/support/seeds.ts'
 
 const TAGS = { role: 'storage', version: '1.24.3', region: 'eu-central-1', rpc: '10.0.0.1:8400' }
@@ -48,7 +48,7 @@ describe('members that join within a second', () => {
   it('start a few additional push/pulls each, and then no more', async () => {
     // No periodic push/pull runs during this test. So each stream is an additional one, apart from the two of a join, and
     // the connections to watchers, which stay open.
-    await using cluster = await startAll(120, 1, { internal: { pushPullIntervalMs: 36_000_000 } })
+    await using cluster = await startAll(120, 1, NO_PUSH_PULLS)
     const { streams } = cluster.simulation.network.traffic
     await cluster.run(5_000)
     const perMember = (streams.dialled - openConnections(cluster)) / 120 - 2
