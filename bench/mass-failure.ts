@@ -1,7 +1,7 @@
 // Prints the table of mass failures in docs/guide/failure-detection.md: how long it takes until all survivors know, and
 // how long their jobs pause. The members are simulated, each on its own machine, and have the default options.
 //
-//   npm run bench bench/mass-failure.ts                                   10 seeds for each row
+//   npm run bench bench/mass-failure.ts                                   30 seeds a row, or 10 above 30 members
 //   npm run bench -- bench/mass-failure.ts --seeds 3 --rows 9/10,15/30    9 of 10 members fail, and 15 of 30
 import { parseArgs } from 'node:util'
 import { Cluster } from './built.ts'
@@ -11,8 +11,8 @@ const GIVE_UP_MS = 1_800_000
 
 const { values } = parseArgs({
   options: {
-    seeds: { type: 'string', default: '10' },
-    rows: { type: 'string', default: '9/10,19/20,15/30,27/30,29/30,97/100' },
+    seeds: { type: 'string' },
+    rows: { type: 'string', default: '4/5,9/10,19/20,15/30,27/30,29/30,97/100' },
   },
 })
 
@@ -20,11 +20,12 @@ console.log('| Members lost | Crashes: all know | Jobs pause | Failed machines: 
 console.log('| --- | ---: | ---: | ---: | ---: |')
 for (const row of values.rows.split(',')) {
   const [lostCount = 0, size = 0] = row.split('/').map(Number)
+  const seedCount = Number(values.seeds ?? (size <= 30 ? 30 : 10))
   const cells = []
 
   for (const how of ['killed', 'unplugged'] as const) {
     const runs = []
-    for (let seed = 1; seed <= Number(values.seeds); seed++) runs.push(await failTogether(seed, lostCount, size, how))
+    for (let seed = 1; seed <= seedCount; seed++) runs.push(await failTogether(seed, lostCount, size, how))
     cells.push(medianAndWorst(runs.map(({ knownAfterMs }) => knownAfterMs)))
     cells.push(medianAndWorst(runs.map(({ pausedMs }) => pausedMs)))
   }
