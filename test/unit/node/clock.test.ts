@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
 import { afterEach, describe, it, mock } from 'node:test'
 import type { Clock } from '../../../src/driver/host.ts'
 import { nodeClock } from '../../../src/node/clock.ts'
@@ -40,7 +42,10 @@ class ClockTest {
 }
 
 describe('node/clock.ts', () => {
-  afterEach(() => mock.restoreAll())
+  afterEach(() => {
+    mock.restoreAll()
+    syncBuiltinESMExports()
+  })
 
   it('uses whole milliseconds, rounded up', () => {
     const test = new ClockTest(10.25)
@@ -106,4 +111,20 @@ describe('node/clock.ts', () => {
     test.correctionMs = 100_000
     assert.equal(passedMs(), 60_000)
   })
+
+  const BROKEN_UPTIMES = {
+    throws: () => assert.fail('uv_uptime returned EPERM'),
+    'is undefined': () => undefined,
+  }
+  for (const [how, uptime] of Object.entries(BROKEN_UPTIMES)) {
+    it(`keeps running if the uptime ${how} when the time of day jumps`, () => {
+      const before = nodeClock.now()
+      mock.method(os, 'uptime', uptime)
+      syncBuiltinESMExports()
+      mock.method(timers, 'timeOfDay', () => Date.now() + 3_600_000)
+
+      const passedMs = nodeClock.now() - before
+      assert.ok(passedMs >= 0 && passedMs < 60_000, `${passedMs} ms have passed`)
+    })
+  }
 })
