@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { Session } from 'node:inspector'
 import { isIP, isIPv6 } from 'node:net'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -81,6 +82,25 @@ describe('IP addresses', () => {
         },
       ),
     )
+  })
+
+  it("a host name doesn't stop a debugger that pauses on caught exceptions", (t) => {
+    let stops = 0
+    const session = new Session()
+    session.connect()
+    t.after(() => session.disconnect())
+    session.on('Debugger.paused', () => stops++)
+    session.post('Debugger.enable')
+    session.post('Debugger.setPauseOnExceptions', { state: 'all' })
+
+    for (const name of ['localhost', 'web-1.example.com', '10-0-0-1.web', '1.2.3.example']) {
+      assert.equal(parseIp(name), undefined)
+      assert.equal(parseAddress(`${name}:7946`), undefined)
+    }
+    assert.equal(stops, 0)
+
+    assert.throws(() => JSON.parse('not JSON'))
+    assert.equal(stops, 1, 'the debugger does stop for an exception')
   })
 
   it('text that is not an IP address is rejected', () => {
