@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { ListedMember } from '../../../src/cli/client.ts'
 import { type Contacted, problemsOf } from '../../../src/cli/diagnosis.ts'
+import { textOf } from '../../../src/cli/print.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
 
 /** A member that has acked a ping, and lists `known` as alive. */
@@ -24,4 +25,11 @@ it('names the IP versions if a member does not see another one as alive, and onl
   ])
   assert.deepEqual(ofTwo, [])
   assert.deepEqual(ofSix, [{ code: 'other-ip-version', others: ['two'] }])
+})
+
+it("mentions forwarded ports if a listed member doesn't respond at the address that it advertises", () => {
+  const member = listed('web-1', '10.42.0.2')
+  const unreachable: Contacted = { member, udpMs: undefined, tcp: 'no-connection' }
+  const text = textOf([{ ...member, problems: problemsOf(unreachable, [unreachable], true) }])
+  assert.match(text, /^web-1: .*forwarded port, run this command inside/m)
 })
