@@ -4,8 +4,8 @@
 //
 // Use a quiet machine. If the longest turn is far above what a row asks for, the members were waiting for the CPU.
 //
-//   npm run bench bench/overload.ts                                  about eight minutes
-//   npm run bench -- bench/overload.ts --only turns-1,turns-2 --rounds 5 --seconds 60
+//   npm run bench bench/overload.ts                                  about 25 minutes
+//   npm run bench -- bench/overload.ts --only turns-1,turns-2 --rounds 1 --seconds 60
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmdirSync } from 'node:fs'
@@ -23,7 +23,7 @@ const START_MS = 60_000
 const RECOVERY_MS = 20_000
 /** A broadcast counts as missed if it hasn't arrived this long after the load has stopped. */
 const DRAIN_MS = 8000
-/** For a row with several rounds, the table says how many took longer than this to detect the crash. */
+/** The table says how many rounds took longer than this to detect the crash. */
 const SLOW_MS = 2000
 
 const DEFAULTS = {
@@ -43,7 +43,7 @@ const DEFAULTS = {
   leaks: false,
   /** How long the load runs before the crash. */
   seconds: 15,
-  rounds: 1,
+  rounds: 5,
 }
 type Row = typeof DEFAULTS
 const HEAP = { leaks: true, seconds: 1, rounds: 10 }
@@ -238,28 +238,35 @@ class Round {
 type Result = Awaited<ReturnType<Round['run']>>
 
 const inSeconds = (ms: number) => (ms === Infinity ? `over ${RECOVERY_MS / 1000} s` : `${(ms / 1000).toFixed(2)} s`)
-const total = (results: Result[], count: 'suspect' | 'dead' | 'missed' | 'due') => sum(results.map((one) => one[count]))
+const total = (results: Result[], count: 'missed' | 'due') => sum(results.map((one) => one[count]))
 
-function detection(results: Result[]): string {
-  const times = results.map(({ knownMs }) => knownMs).sort((one, other) => one - other)
-  if (times.length === 1) return inSeconds(times[0]!)
-  const slow = `${times.filter((ms) => ms > SLOW_MS).length} of ${times.length} over ${SLOW_MS / 1000} s`
-  return `${inSeconds(times[0]!)} to ${inSeconds(times.at(-1)!)} (${slow})`
+/** The lowest and the highest value of the rounds, or just one if they look the same. */
+function range(values: number[], format: (value: number) => string = String): string {
+  const lowest = format(Math.min(...values))
+  const highest = format(Math.max(...values))
+  return lowest === highest ? lowest : `${lowest} to ${highest}`
 }
 
-function worst(periods: Result['twice'][]): string {
-  const time = inSeconds(Math.max(...periods.map(({ ms }) => ms)))
-  return periods.some(({ isOngoing }) => isOngoing) ? `at least ${time}` : time
+function detection(results: Result[]): string {
+  const times = results.map(({ knownMs }) => knownMs)
+  const slow = times.filter((ms) => ms > SLOW_MS).length
+  return `${range(times, inSeconds)} (${slow} of ${times.length} over ${SLOW_MS / 1000} s)`
+}
+
+/** A period that was still going on at the end of its round would have lasted longer. */
+function durations(periods: Result['twice'][]): string {
+  const times = periods.map(({ ms }) => ms)
+  return periods.some(({ isOngoing }) => isOngoing) ? `${range(times, inSeconds)} or more` : range(times, inSeconds)
 }
 
 const COLUMNS: Record<string, (results: Result[]) => string | number> = {
   'Longest turn': (results) => inSeconds(Math.max(...results.map(({ turnMs }) => turnMs))),
   'All know of a crash': detection,
-  'False suspect': (results) => total(results, 'suspect'),
-  'False dead': (results) => total(results, 'dead'),
+  'False suspect': (results) => range(results.map(({ suspect }) => suspect)),
+  'False dead': (results) => range(results.map(({ dead }) => dead)),
   'Missed broadcasts': (results) => `${total(results, 'missed')} of ${total(results, 'due')}`,
-  'A task ran twice': (results) => worst(results.map(({ twice }) => twice)),
-  "A task didn't run": (results) => worst(results.map(({ nowhere }) => nowhere)),
+  'A task ran twice': (results) => durations(results.map(({ twice }) => twice)),
+  "A task didn't run": (results) => durations(results.map(({ nowhere }) => nowhere)),
 }
 
 async function measure(row: Row): Promise<(string | number)[]> {
