@@ -29,6 +29,32 @@ it('a short trial of `explore -- --overload` keeps the promises of the docs', as
   assert.deepEqual(problems, [])
 })
 
+it('first messages to a busy newcomer wait for their connections, so some miss a short timeout', async (t) => {
+  const cluster = new Cluster({ seed, transcript: 'off' })
+  await cluster.start(19)
+  const peers = cluster.names.map((name) => cluster.member(name))
+  const joined = cluster.start(['new'])
+  cluster.member('new').onMessage('hello', () => 'hi')
+  cluster.busy('new', 100)
+  await joined
+  await cluster.settle()
+
+  /** Each peer sends one message, all within a second. Returns how many time out. */
+  async function countTimeouts(): Promise<number> {
+    const sends = peers.map(async (peer, index) => {
+      await cluster.simulation.sleep((1000 * index) / peers.length)
+      await peer.send('new', 'hello', undefined, { timeoutMs: 1000 })
+    })
+    const results = await cluster.finish(Promise.allSettled(sends))
+    return results.filter(({ status }) => status === 'rejected').length
+  }
+
+  const timeouts = await countTimeouts()
+  t.diagnostic(`${timeouts} of ${peers.length} first messages timed out`)
+  assert.ok(timeouts > 0 && timeouts < peers.length / 2, `${timeouts} timeouts`)
+  assert.equal(await countTimeouts(), 0)
+})
+
 describe("a connection in a busy member's accept queue", () => {
   const TURN_MS = 400
 
