@@ -16,6 +16,8 @@ const TRAFFIC_MS = 2500
 const RESTART_EVENTS_MS = 200
 /** A run is over once nothing has been wrong for this long, which leaves time for late events and warnings. */
 const QUIET_MS = 9000
+/** Longer than any lapse may last, so that the checks get to name the one that doesn't end. */
+const RECOVERY_MS = 180_000
 
 /** Returns the broken promises, and how many packets and TCP segments were sent during the operation. */
 export async function runOperation(plan: Operation, transcript: TranscriptDetail = 'off') {
@@ -65,7 +67,7 @@ class OperationRun {
     await simulation.finish(this.#operate(), { withinMs: 180_000, what: 'the operation' })
     const endedAt = simulation.now
     const isQuiet = (): boolean => simulation.now - Math.max(endedAt, checks.lastLapseAt) >= QUIET_MS
-    await simulation.until(isQuiet, { withinMs: 100_000, everyMs: 500, what: 'nothing is wrong any more' })
+    await simulation.until(isQuiet, { withinMs: RECOVERY_MS, everyMs: 500, what: 'nothing is wrong any more' })
   }
 
   async #startCluster(): Promise<void> {
@@ -82,7 +84,10 @@ class OperationRun {
     const simulation = this.#simulation
     const { kind, members, lose, restart } = this.#plan
     simulation.transcript.log('*', `${kind} begins`)
-    if (restart !== undefined) this.checks.restartingSeeds = this.#platform.pods.slice(0, restart.seedCount)
+    if (restart !== undefined) {
+      const { pods, instances } = this.#platform
+      this.checks.beginRestartOfAll(pods.slice(0, restart.seedCount), instances)
+    }
     const stopMessages = this.#every(TRAFFIC_MS, () => this.checks.sendMessages())
     const stopEvents = this.#every(restart === undefined ? TRAFFIC_MS : RESTART_EVENTS_MS, () =>
       this.checks.sendEvent(),

@@ -1,6 +1,7 @@
 // Checks "User events" of limits.md: an instance emits each event since its start once, and no earlier one.
 import type { Simulation } from '../../../src/sim/simulation.ts'
 import type { Instance } from './instance.ts'
+import type { RestartOfAll } from './restart-of-all.ts'
 
 /** Gossip has no ages, so an instance can emit an event that's still being gossiped when it starts. */
 const GOSSIP_MS = 1000
@@ -14,18 +15,22 @@ interface SentEvent {
   readonly emittedAt: Map<Instance, number>
   /** When gossip began. `undefined` while the sender has no peer to gossip it to. */
   gossipedAt: number | undefined
+  /** When it has to be everywhere, if a restart of all may delay it beyond the usual limit. */
+  readonly lateDueAt: number | undefined
 }
 
 export class UserEventChecks {
   readonly #simulation: Simulation
   readonly #fail: (text: string) => void
+  readonly #countLimit: (limit: string) => void
   readonly #instances: Instance[] = []
   /** By the number that's the event's payload. */
   readonly #sent: SentEvent[] = []
 
-  constructor(simulation: Simulation, fail: (text: string) => void) {
+  constructor(simulation: Simulation, fail: (text: string) => void, countLimit: (limit: string) => void) {
     this.#simulation = simulation
     this.#fail = fail
+    this.#countLimit = countLimit
   }
 
   /** Call this before the instance joins. */
@@ -38,7 +43,7 @@ export class UserEventChecks {
   }
 
   /** Sends an event. The ready instances take turns. */
-  send(): void {
+  send(restart: RestartOfAll | undefined): void {
     const recipients = this.#instances.filter(({ isUp, membership }) => isUp && membership.status === 'running')
     const ready = recipients.filter(({ membership }) => membership.isReady)
     if (ready.length === 0) return
@@ -47,7 +52,9 @@ export class UserEventChecks {
     const sender = ready[number % ready.length]!
     const hasPeer = sender.membership.members({ state: 'alive' }).length > 1
     const gossipedAt = hasPeer ? this.#simulation.now : undefined
-    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt })
+    const limitMs = restart?.eventLimitMs(sender)
+    const lateDueAt = limitMs === undefined ? undefined : this.#simulation.now + limitMs
+    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt, lateDueAt })
     sender.log(`sends user event ${number}`)
     void sender.membership.sendEvent('news', number)
   }
@@ -61,6 +68,11 @@ export class UserEventChecks {
     }
   }
 
+  /** See `SentEvent.lateDueAt`. */
+  lateDueAt(number: number): number | undefined {
+    return this.#sent[number]!.lateDueAt
+  }
+
   #checkEmitted(instance: Instance, number: number): void {
     const event = this.#sent[number]!
     const { now } = this.#simulation
@@ -68,7 +80,8 @@ export class UserEventChecks {
 
     const earlyMs = Math.ceil(instance.startedAt - (event.gossipedAt ?? now))
     if (earlyMs > GOSSIP_MS && !mayCatchUp(instance, event)) {
-      this.#fail(`${instance} emits user event ${number}, which was sent ${earlyMs} ms before its start`)
+      if (mayBeRelayed(instance, event, earlyMs)) this.#countLimit('a new process gets an event that a peer relays')
+      else this.#fail(`${instance} emits user event ${number}, which was sent ${earlyMs} ms before its start`)
     }
     event.emittedAt.set(instance, now)
   }
@@ -85,4 +98,13 @@ function mayCatchUp({ hasSnapshot, pod }: Instance, { emittedAt }: SentEvent): b
 
   const [predecessor, at] = [...emittedAt].find(([instance]) => instance.pod === pod) ?? []
   return predecessor === undefined || (predecessor.hasCrashed && predecessor.exitedAt! - at! <= SNAPSHOT_MS)
+}
+
+/**
+ * While the cluster forms again after a restart of all, a peer may get an event late, and then gossips it anew. We allow
+ * for one such relay.
+ */
+function mayBeRelayed({ startedAt }: Instance, { lateDueAt, emittedAt }: SentEvent, earlyMs: number): boolean {
+  if (lateDueAt === undefined || earlyMs > 2 * GOSSIP_MS) return false
+  return [...emittedAt.values()].some((at) => startedAt - at <= GOSSIP_MS)
 }
