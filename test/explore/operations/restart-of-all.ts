@@ -1,13 +1,18 @@
 // The known limits of a restart of all (events.md, "When all members restart together"). The checks ask this class
-// before they report a problem. It excuses one only if its cause is really there, and only for a limited time.
+// before they report a problem. It excuses one only if its cause is really there, and no lapse may last forever.
 //
 // An "old" process ran before the restart began, and its "successor" is the new process in the same pod.
+import type { Member } from '../../../src/index.ts'
 import type { Simulation } from '../../../src/sim/simulation.ts'
 import type { Instance, Pod } from './instance.ts'
 
 /** The longest time between two ticks of a member's timer for the seeds: 1.5 times `seedIntervalMs`. */
 const SEED_TICK_MS = 3000
 const PUSH_PULL_INTERVAL_MS = 30_000
+/** A member repeats a change of its tags, such as its readiness, after two probe intervals (`Swim.setMeta`). */
+const REPEAT_TAGS_MS = 2000
+/** How long a new process may take to open its port. */
+const BIND_MS = 50
 
 /** Returns the peers that an instance lists. */
 type ListOf = (instance: Instance) => ReadonlySet<Instance>
@@ -48,13 +53,26 @@ export class RestartOfAll {
   }
 
   /**
-   * Whether the seeds have started a second cluster, so that `one` and `other` are in different ones. That happens if a
-   * member is back before a seed, and joins the old processes.
+   * Whether two new processes are in different clusters, because one of those formed while no seed was back. Its
+   * members have joined the old processes, or the peers in their snapshots. The seeds then started a cluster of their own.
    */
   areSplit(one: Instance, other: Instance): boolean {
-    const [, ...later] = this.#new()
-    const hasLateSeed = later.some(({ pod }) => this.#seeds.includes(pod))
-    return hasLateSeed && this.#hasTimeToMerge() && !this.#clusterOf(one).has(other)
+    if (this.#old.includes(one) || this.#old.includes(other)) return false
+
+    const cluster = this.#clusterOf(one)
+    if (cluster.has(other)) return false
+    return (
+      this.#hasTimeToMerge() && (this.#formedWithoutSeeds(cluster) || this.#formedWithoutSeeds(this.#clusterOf(other)))
+    )
+  }
+
+  /**
+   * Whether a new process may still list a peer as not ready. That peer announced its readiness before the process
+   * started, and the process has an older entry, from a member that missed the announcement. The repeat corrects that.
+   */
+  mayMissReadiness(observer: Instance, peer: Instance, readyAt: number): boolean {
+    if (this.#old.includes(peer) || readyAt > observer.startedAt) return false
+    return liveEntryOf(observer, peer)?.isReady === false && this.#simulation.now - readyAt <= REPEAT_TAGS_MS
   }
 
   /**
@@ -74,21 +92,27 @@ export class RestartOfAll {
     if (this.#old.includes(observer) || !this.#old.includes(subject)) return false
 
     const peers = this.#instances.filter((peer) => peer !== observer && peer.exitedAt === undefined)
-    return peers.some((peer) => this.#listOf(peer).has(subject)) && this.#hasTimeToMerge()
+    return peers.some((peer) => liveEntryOf(peer, subject) !== undefined) && this.#hasTimeToMerge()
   }
 
   /**
-   * If an event is sent before its sender lists all new processes, gossip may bring it to only a few of them. It then
+   * If an event's sender and a recipient don't list each other yet, gossip may bring it to only a few members. It then
    * spreads by push/pulls, which about double the number of members that have it in each interval. The last member gets
    * it from its own push/pull, in one more interval.
    * @returns how long an event that's sent now may take, or `undefined` if the usual limit applies
    */
-  eventLimitMs(sender: Instance): number | undefined {
-    const memberCount = this.#old.length
-    const listed = [sender, ...this.#listOf(sender)].filter((instance) => !this.#old.includes(instance))
-    if (listed.length === memberCount) return undefined
+  eventLimitMs(sender: Instance, recipients: readonly Instance[]): number | undefined {
+    const peers = recipients.filter((recipient) => recipient !== sender)
+    if (peers.every((peer) => this.#listOf(sender).has(peer) && this.#listOf(peer).has(sender))) return undefined
 
-    return (Math.ceil(Math.log2(memberCount)) + 1) * PUSH_PULL_INTERVAL_MS
+    return (Math.ceil(Math.log2(this.#old.length)) + 1) * PUSH_PULL_INTERVAL_MS
+  }
+
+  /** Whether a cluster has no seed, and has a member that was back too early to reach one. */
+  #formedWithoutSeeds(cluster: ReadonlySet<Instance>): boolean {
+    const seeds = this.#newSeeds()
+    if (seeds.some((seed) => cluster.has(seed))) return false
+    return [...cluster].some((member) => seeds.every((seed) => member.startedAt < seed.startedAt + BIND_MS))
   }
 
   /**
@@ -96,8 +120,7 @@ export class RestartOfAll {
    * every n-th tick (round-schedule.ts). So all of them have had their turn n ticks after the last seed's start.
    */
   #hasTimeToMerge(): boolean {
-    const seeds = this.#new().filter(({ pod }) => this.#seeds.includes(pod))
-    const since = Math.max(this.#beganAt, ...seeds.map(({ startedAt }) => startedAt))
+    const since = Math.max(this.#beganAt, ...this.#newSeeds().map(({ startedAt }) => startedAt))
     return this.#simulation.now - since <= this.#old.length * SEED_TICK_MS
   }
 
@@ -112,8 +135,18 @@ export class RestartOfAll {
     return cluster
   }
 
-  /** In the order of their start. */
+  #newSeeds(): Instance[] {
+    return this.#new().filter(({ pod }) => this.#seeds.includes(pod))
+  }
+
   #new(): Instance[] {
     return this.#instances.slice(this.#old.length)
   }
+}
+
+/** Returns the observer's entry for that very process, unless it says that the process is dead or has left. */
+function liveEntryOf(observer: Instance, { pod, number }: Instance): Member | undefined {
+  const member = observer.membership.member(pod.name)
+  if (member?.tags.instance !== `${number}`) return undefined
+  return member.state === 'dead' || member.state === 'left' ? undefined : member
 }

@@ -15,6 +15,7 @@ interface SentEvent {
   readonly emittedAt: Map<Instance, number>
   /** When gossip began. `undefined` while the sender has no peer to gossip it to. */
   gossipedAt: number | undefined
+  readonly isDuringRestart: boolean
   /** When it has to be everywhere, if a restart of all may delay it beyond the usual limit. */
   readonly lateDueAt: number | undefined
 }
@@ -52,9 +53,10 @@ export class UserEventChecks {
     const sender = ready[number % ready.length]!
     const hasPeer = sender.membership.members({ state: 'alive' }).length > 1
     const gossipedAt = hasPeer ? this.#simulation.now : undefined
-    const limitMs = restart?.eventLimitMs(sender)
+    const isDuringRestart = restart !== undefined
+    const limitMs = restart?.eventLimitMs(sender, recipients)
     const lateDueAt = limitMs === undefined ? undefined : this.#simulation.now + limitMs
-    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt, lateDueAt })
+    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt, isDuringRestart, lateDueAt })
     sender.log(`sends user event ${number}`)
     void sender.membership.sendEvent('news', number)
   }
@@ -104,7 +106,7 @@ function mayCatchUp({ hasSnapshot, pod }: Instance, { emittedAt }: SentEvent): b
  * While the cluster forms again after a restart of all, a peer may get an event late, and then gossips it anew. We allow
  * for one such relay.
  */
-function mayBeRelayed({ startedAt }: Instance, { lateDueAt, emittedAt }: SentEvent, earlyMs: number): boolean {
-  if (lateDueAt === undefined || earlyMs > 2 * GOSSIP_MS) return false
+function mayBeRelayed({ startedAt }: Instance, { isDuringRestart, emittedAt }: SentEvent, earlyMs: number): boolean {
+  if (!isDuringRestart || earlyMs > 2 * GOSSIP_MS) return false
   return [...emittedAt.values()].some((at) => startedAt - at <= GOSSIP_MS)
 }
