@@ -1,10 +1,17 @@
 // Checks "User events" of limits.md: an instance emits each event since its start once, and no earlier one.
+import type { UserEvent } from '../../../src/index.ts'
 import type { Simulation } from '../../../src/sim/simulation.ts'
 import type { Instance } from './instance.ts'
 import type { RestartOfAll } from './restart-of-all.ts'
 
 /** Gossip has no ages, so an instance can emit an event that's still being gossiped when it starts. */
 const GOSSIP_MS = 1000
+/**
+ * In a restart of all, gossip lasts longer. A member with a single peer needs up to 8 rounds of 200 ms for its
+ * retransmits, and each new process that gets the event gossips it anew. So gossip can last as long as the restart: about
+ * 3 seconds for a leave, and up to a second for the platform to stop and start the processes.
+ */
+const RESTART_GOSSIP_MS = 4000
 /** How long an event can take to get into the snapshot: a quarter second, plus the write. */
 const SNAPSHOT_MS = 300
 
@@ -15,7 +22,6 @@ interface SentEvent {
   readonly emittedAt: Map<Instance, number>
   /** When gossip began. `undefined` while the sender has no peer to gossip it to. */
   gossipedAt: number | undefined
-  readonly isDuringRestart: boolean
   /** When it has to be everywhere, if a restart of all may delay it beyond the usual limit. */
   readonly lateDueAt: number | undefined
 }
@@ -37,7 +43,7 @@ export class UserEventChecks {
   /** Call this before the instance joins. */
   observe(instance: Instance): void {
     this.#instances.push(instance)
-    instance.membership.on('user-event', ({ payload }) => this.#checkEmitted(instance, payload as number))
+    instance.membership.on('user-event', (event) => this.#checkEmitted(instance, event))
     instance.membership.on('member-join', () => {
       for (const event of this.#sent) if (event.sender === instance) event.gossipedAt ??= this.#simulation.now
     })
@@ -53,12 +59,12 @@ export class UserEventChecks {
     const sender = ready[number % ready.length]!
     const hasPeer = sender.membership.members({ state: 'alive' }).length > 1
     const gossipedAt = hasPeer ? this.#simulation.now : undefined
-    const isDuringRestart = restart !== undefined
     const limitMs = restart?.eventLimitMs(sender, recipients)
     const lateDueAt = limitMs === undefined ? undefined : this.#simulation.now + limitMs
-    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt, isDuringRestart, lateDueAt })
+    this.#sent.push({ sender, recipients, emittedAt: new Map(), gossipedAt, lateDueAt })
     sender.log(`sends user event ${number}`)
-    void sender.membership.sendEvent('news', number)
+    // Only gossip carries `coalesce`, so the flag marks an event from a restart of all that hasn't come by push/pull.
+    void sender.membership.sendEvent('news', number, { coalesce: restart !== undefined })
   }
 
   /** Yields each instance that still has to emit an event, with the number of that event. */
@@ -75,14 +81,16 @@ export class UserEventChecks {
     return this.#sent[number]!.lateDueAt
   }
 
-  #checkEmitted(instance: Instance, number: number): void {
+  #checkEmitted(instance: Instance, { payload, coalesce: isGossipFromRestart }: UserEvent): void {
+    const number = payload as number
     const event = this.#sent[number]!
     const { now } = this.#simulation
     if (event.emittedAt.has(instance)) this.#fail(`${instance} emits user event ${number} twice`)
 
     const earlyMs = Math.ceil(instance.startedAt - (event.gossipedAt ?? now))
     if (earlyMs > GOSSIP_MS && !mayCatchUp(instance, event)) {
-      if (mayBeRelayed(instance, event, earlyMs)) this.#countLimit('a new process gets an event that a peer relays')
+      if (isGossipFromRestart && earlyMs <= RESTART_GOSSIP_MS)
+        this.#countLimit('gossip brings an event from before a start')
       else this.#fail(`${instance} emits user event ${number}, which was sent ${earlyMs} ms before its start`)
     }
     event.emittedAt.set(instance, now)
@@ -100,13 +108,4 @@ function mayCatchUp({ hasSnapshot, pod }: Instance, { emittedAt }: SentEvent): b
 
   const [predecessor, at] = [...emittedAt].find(([instance]) => instance.pod === pod) ?? []
   return predecessor === undefined || (predecessor.hasCrashed && predecessor.exitedAt! - at! <= SNAPSHOT_MS)
-}
-
-/**
- * While the cluster forms again after a restart of all, a peer may get an event late, and then gossips it anew. We allow
- * for one such relay.
- */
-function mayBeRelayed({ startedAt }: Instance, { isDuringRestart, emittedAt }: SentEvent, earlyMs: number): boolean {
-  if (!isDuringRestart || earlyMs > 2 * GOSSIP_MS) return false
-  return [...emittedAt.values()].some((at) => startedAt - at <= GOSSIP_MS)
 }
