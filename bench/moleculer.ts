@@ -11,6 +11,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { PIN_OPTIONS } from '../test/install/pinned.ts'
 import { PACKAGE, ROOT, temporaryFolder } from '../test/package/built.ts'
 
 const WORKERS = 3
@@ -46,7 +47,8 @@ process.on('exit', () => {
 })
 process.on('SIGINT', () => process.exit(1))
 
-execFileSync('npm', ['install', '--silent', '--no-audit', '--prefix', place.path, 'moleculer@0.14', 'ioredis@5'])
+const packages = ['moleculer@0.14', 'ioredis@5']
+execFileSync('npm', ['install', ...PIN_OPTIONS, '--silent', '--no-audit', '--prefix', place.path, ...packages])
 const link = join(place.path, 'node_modules', PACKAGE)
 mkdirSync(dirname(link), { recursive: true })
 symlinkSync(ROOT, link) // resolves to `dist`
