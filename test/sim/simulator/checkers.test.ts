@@ -75,6 +75,20 @@ describe('the invariant checks', () => {
     await assertViolates(cluster, 'delivered-once')
   })
 
+  for (const [type, invariant] of [
+    ['member-reap', 'events-are-in-order'],
+    ['member-join', 'events-are-in-order'],
+    ['member-dead', 'event-states-are-consistent'],
+  ] as const) {
+    it(`detect ${type} about a peer that stays alive`, async () => {
+      const cluster = await startThree(checkedCluster({ seed: 3 }))
+      const observer = cluster.member('m-2')
+      const member = observer.member('m-3')
+      observer.emit(type, { type, member, previous: member } as never)
+      await assertViolates(cluster, invariant)
+    })
+  }
+
   it('detect a packet that is too long', async () => {
     const options = (name: string) => ({ maxPacketBytes: name === 'm-2' ? 800 : 1_400 })
     const cluster = await startThree(checkedCluster({ seed: 3, options }))
