@@ -1,4 +1,4 @@
-// Prints the table of mass failures in docs/guide/failure-detection.md: how long it takes until all survivors know, and
+// Prints the table of mass failures in docs/reference/benchmarks.md: how long it takes until all survivors know, and
 // how long their jobs pause. The members are simulated, each on its own machine, and have the default options.
 //
 //   npm run bench bench/mass-failure.ts                                   30 seeds a row, or 10 above 30 members

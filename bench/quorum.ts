@@ -1,4 +1,4 @@
-// Prints the table of the quorum in docs/reference/limits.md: how long a minority keeps its keys after it's cut off.
+// Prints the table of the quorum in docs/reference/benchmarks.md: how long a minority keeps its keys after it's cut off.
 // The members are simulated, and have the default options except for `expectedMembers`.
 //
 //   npm run bench bench/quorum.ts                                100 seeds for each row

@@ -1,5 +1,6 @@
-// Prints the figures under "Tuning" and "Why was a healthy member marked dead?" in docs/guide/failure-detection.md,
-// from simulated clusters of ten members with 1% packet loss. Times are medians.
+// Prints the figures of docs/guide/failure-detection.md#tuning, docs/deployment/production.md#cloud-maintenance and
+// docs/deployment/troubleshooting.md#a-healthy-member-is-reported-dead, from simulated clusters of ten members with 1%
+// packet loss. Times are medians.
 //
 //   npm run bench bench/tuning.ts                   50 seeds for each row
 //   npm run bench -- bench/tuning.ts --seeds 10

@@ -1,5 +1,6 @@
-// The known limits of a restart of all (events.md, "When all members restart together"). The checks ask this class
-// before they report a problem. It excuses one only if its cause is really there, and no lapse may last forever.
+// The known limits of a restart of all (docs/reference/known-issues.md#members-disagree-after-all-restart-together).
+// The checks ask this class before they report a problem. It excuses one only if its cause is really there, and no
+// lapse may last forever.
 //
 // An "old" process ran before the restart began, and its "successor" is the new process in the same pod.
 import type { Member } from '../../../src/index.ts'

@@ -40,7 +40,7 @@ interface View {
 
 export class OverloadChecks {
   readonly problems = new Map<string, Problem>()
-  /** What has happened that only "Overload" in limits.md allows. */
+  /** What has happened that only "Overload" in limits.md, or known-issues.md, allows. */
   readonly limits = new Set<string>()
   readonly #simulation: Simulation
   readonly #plan: Overload

@@ -1,4 +1,4 @@
-// Runs the program in "Replicate data" of docs/guide/membership.md through the faults of an ordinary day.
+// Runs the program of docs/recipes/replicating-data.md through the faults of an ordinary day.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { transformSync } from 'esbuild'
@@ -11,7 +11,7 @@ interface ReplicatedSet {
   add(item: string): void
 }
 
-const source = codeIn('guide/membership.md#Replicate data')
+const source = codeIn('recipes/replicating-data.md')
 const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
 
 /** Loads the program with the simulator's `setTimeout`. */
@@ -33,6 +33,13 @@ const FAULTS: Record<string, (cluster: Cluster<ReplicatedSet>) => Promise<void>>
   async 'a kill'(cluster) {
     cluster.crash('m-2')
     await cluster.run(10_000)
+    await cluster.restart('m-2')
+  },
+  async 'a death that is followed by a leave'(cluster) {
+    cluster.crash('m-2')
+    await cluster.until(() => cluster.allSee('m-2', 'dead'))
+    await cluster.finish(cluster.member('m-1').forceLeave('m-2'))
+    await cluster.until(() => cluster.allSee('m-2', 'left'))
     await cluster.restart('m-2')
   },
   async 'a quick reboot'(cluster) {

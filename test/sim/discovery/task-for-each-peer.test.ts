@@ -1,4 +1,4 @@
-// Runs `forEachPeer` as docs/guide/membership.md prints it.
+// Runs `forEachPeer` as docs/recipes/task-for-each-peer.md prints it.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe } from 'node:test'
@@ -10,7 +10,7 @@ import { itForEachSeed } from '../support/seeds.ts'
 
 type Task = (peer: Member, signal: AbortSignal) => Promise<unknown>
 
-const { code } = transformSync(codeIn('guide/membership.md#Run a task for each peer'), { loader: 'ts', format: 'cjs' })
+const { code } = transformSync(codeIn('recipes/task-for-each-peer.md'), { loader: 'ts', format: 'cjs' })
 const setup = { file: import.meta.url, seeds: 2 }
 const untilAborted: Task = (_peer, signal) => once(signal, 'abort')
 

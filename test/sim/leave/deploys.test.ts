@@ -202,7 +202,7 @@ it('members that are force-replaced together run tasks twice for a while, but no
     )
     overlapsMs.push(overlapMs)
   }
-  assert.ok(Math.max(...overlapsMs) > 0, 'limits.md no longer needs this limit')
+  assert.ok(Math.max(...overlapsMs) > 0, 'known-issues.md no longer needs this limit')
   t.diagnostic(`tasks ran twice for ${overlapsMs.join(', ')} ms`)
 })
 
@@ -226,6 +226,6 @@ it('a newcomer whose seeds are all leaving reports each of them as gone, but som
     await world.until(() => newcomer.members({ state: 'all' }).every(isGone), { withinMs: 15_000 })
     longestMs = Math.max(longestMs, world.now - goneAt)
   }
-  assert.ok(longestMs > 1000, 'limits.md no longer needs this limit')
+  assert.ok(longestMs > 1000, 'known-issues.md no longer needs this limit')
   t.diagnostic(`the last report came ${Math.round(longestMs)} ms after the exit`)
 })
