@@ -35,7 +35,7 @@ test("a closed listener exits only on an error, or a test's teardown would end t
 function filesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = `${folder}/${entry.name}`
-    if (/^(node_modules$|dist$|\.)/.test(entry.name)) return []
+    if (/^(node_modules$|dist$|build$|\.)/.test(entry.name)) return []
     if (entry.isDirectory()) return filesIn(path)
     return /\.(md|[cm]?[jt]s)$/.test(path) ? [path] : []
   })
