@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { describe } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { transformSync } from 'esbuild'
-import type { MemberState, Membership } from '../../../src/index.ts'
+import type { Member, MemberState, Membership } from '../../../src/index.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { statesAfter, TRANSITIONS } from '../../checkers/transitions.ts'
 import { codeIn } from '../../package/documented.ts'
@@ -12,28 +13,78 @@ import { Attacker, addressOf } from '../support/attacker.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 3 }
+const reapingSetup = { ...setup, options: { reapAfterMs: 60_000 } }
 
-itForEachSeed(
-  'each transition in the table can happen',
-  { ...setup, options: { reapAfterMs: 60_000 } },
-  async (cluster) => {
-    await cluster.start(['m-1'])
-    const observer = cluster.member('m-1')
-    const seen = new Set<string>()
-    for (const type of new Set(TRANSITIONS.map(({ event }) => event))) {
-      observer.on(type, ({ previous, member }) => seen.add(`${previous?.state ?? 'unlisted'} ${type} ${member.state}`))
-    }
+const MEMBER_EVENTS = new Set(TRANSITIONS.map(({ event }) => event))
 
-    await restartAndPause(cluster)
-    await deliverSingleMessages(cluster)
-    await reapAndForceLeave(cluster)
+itForEachSeed('each transition in the table can happen', reapingSetup, async (cluster) => {
+  await cluster.start(['m-1'])
+  const observer = cluster.member('m-1')
+  const seen = new Set<string>()
+  for (const type of MEMBER_EVENTS) {
+    observer.on(type, ({ previous, member }) => seen.add(`${previous?.state ?? 'unlisted'} ${type} ${member.state}`))
+  }
 
-    const listed = TRANSITIONS.flatMap(({ event, from }) =>
-      from.flatMap((previous) => statesAfter(previous, event).map((state) => `${previous} ${event} ${state}`)),
-    )
-    assert.deepEqual(seen, new Set(listed))
-  },
-)
+  await causeEachTransition(cluster)
+
+  const listed = TRANSITIONS.flatMap(({ event, from }) =>
+    from.flatMap((previous) => statesAfter(previous, event).map((state) => `${previous} ${event} ${state}`)),
+  )
+  assert.deepEqual(seen, new Set(listed))
+})
+
+itForEachSeed('in a listener, members(), member() and size reflect the event', reapingSetup, async (cluster) => {
+  await cluster.start(['m-1'])
+  const observer = cluster.member('m-1')
+  const calls: { type: string; atMs: number; actual: View; expected: View }[] = []
+  for (const type of MEMBER_EVENTS) {
+    observer.on(type, ({ member }) => {
+      const expected = viewWith(type === 'member-reap' ? undefined : member)
+      calls.push({ type, atMs: cluster.now, actual: viewOf(observer), expected })
+    })
+  }
+
+  await causeEachTransition(cluster)
+
+  assert.deepEqual(new Set(calls.map(({ type }) => type)), MEMBER_EVENTS)
+  for (const [index, { type, atMs, actual, expected }] of calls.entries()) {
+    // One packet can cause several events, and the first listener may then see the later changes too.
+    const laterCalls = calls.slice(index + 1).filter((later) => later.atMs === atMs)
+    if (laterCalls.some((later) => isDeepStrictEqual(actual, later.expected))) continue
+    assert.deepEqual({ type, ...actual }, { type, ...expected })
+  }
+})
+
+/** What each way of reading m-1's member list says about its only peer, m-2. */
+interface View {
+  readonly byName: Member | undefined
+  readonly inFullList: Member | undefined
+  readonly inDefaultList: Member | undefined
+  readonly size: number
+}
+
+function viewOf(observer: Membership): View {
+  const isPeer = ({ name }: Member): boolean => name === 'm-2'
+  return {
+    byName: observer.member('m-2'),
+    inFullList: observer.members({ state: 'all' }).find(isPeer),
+    inDefaultList: observer.members().find(isPeer),
+    size: observer.size,
+  }
+}
+
+/** Returns the view of a member list that has this peer, or no peer at all. */
+function viewWith(peer: Member | undefined): View {
+  const isCounted = peer?.state === 'alive' || peer?.state === 'suspect'
+  return { byName: peer, inFullList: peer, inDefaultList: isCounted ? peer : undefined, size: isCounted ? 2 : 1 }
+}
+
+/** Starts m-2, and takes it through each transition, as m-1 sees it. */
+async function causeEachTransition(cluster: Cluster): Promise<void> {
+  await restartAndPause(cluster)
+  await deliverSingleMessages(cluster)
+  await reapAndForceLeave(cluster)
+}
 
 async function restartAndPause(cluster: Cluster): Promise<void> {
   await cluster.start(['m-2'])
