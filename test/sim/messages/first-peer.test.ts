@@ -1,5 +1,6 @@
 // The user events that a member has sent before it meets its first peer (docs/reference/limits.md#user-events).
 // test/slow/sim/gossip/old-events.test.ts has the cases with larger clusters, restarts and partitions.
+// docs/internals/decisions/0008-early-user-events.md describes three simpler designs, each of which fails a test here.
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import { MAX_TIMES } from '../../../src/serf/lamport/recent-times.ts'
@@ -7,12 +8,15 @@ import type { Cluster, CrashOptions } from '../../../src/sim/cluster.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 2 }
+const withSnapshots = { ...setup, options: { snapshotPath: 'snapshot' } }
 
 const FEW = 3
 /** More events than a member stores. Peers then drop an event with the lowest Lamport time as too old. */
 const MANY = MAX_TIMES + 100
 /** Long enough for each member's periodic push/pull, which could bring an old event, or a new one again. */
 const SYNCS_MS = 70_000
+/** Long enough for gossip to deliver an event. */
+const GOSSIP_MS = 5000
 
 describe("a newcomer gets none of a lone member's old events, and both get each later event once", () => {
   itForEachSeed('if the newcomer dials', setup, async (cluster) => {
@@ -39,6 +43,15 @@ describe("a newcomer gets none of a lone member's old events, and both get each 
       await checkMeeting(cluster, () => join(cluster, 'new', ['lone']))
     })
   }
+
+  // docs/reference/errors.md recommends these two calls for running alone right away.
+  itForEachSeed('if the newcomer calls join with no seeds, and then with its seeds', setup, async (cluster) => {
+    await runAlone(cluster, FEW, { how: 'unplugged' })
+    await checkMeeting(cluster, async () => {
+      await join(cluster, 'new', [])
+      await join(cluster, 'new', ['lone', 'new'])
+    })
+  })
 })
 
 describe('a member that joins a cluster with many events has its own earlier event delivered', () => {
@@ -55,7 +68,38 @@ describe('a member that joins a cluster with many events has its own earlier eve
     assert.deepEqual(events, ['early'])
   })
 
-  const withSnapshots = { ...setup, options: { snapshotPath: 'snapshot' } }
+  itForEachSeed('if it was cut off, and its seed reaches it while it is still dialing', setup, async (cluster) => {
+    await startCutOff(cluster)
+    const events = [received(cluster, 'running'), received(cluster, 'seed')]
+    await send(cluster, 'new', 'early')
+
+    // The partition drops this dial's first SYN, and TCP only sends the next one after a second.
+    const joined = cluster.member('new').join([cluster.address('seed')])
+    await cluster.run(100)
+    cluster.heal()
+    await join(cluster, 'seed', ['new'])
+    await cluster.finish(joined)
+    await cluster.run(SYNCS_MS)
+
+    assert.deepEqual(events, [['early'], ['early']])
+  })
+
+  itForEachSeed('if it was cut off, and joins through a seed that has just restarted', setup, async (cluster) => {
+    await startCutOff(cluster)
+    const events = received(cluster, 'running')
+    await send(cluster, 'new', 'early')
+    await cluster.run(40_000)
+
+    // The event is from before the seed's start. The seed gets it too, but that isn't a promise, so we don't check it.
+    await cluster.leave('seed')
+    await cluster.restart('seed')
+    cluster.heal()
+    await cluster.until(() => cluster.allSee('new', 'alive'))
+    await cluster.run(GOSSIP_MS)
+
+    assert.deepEqual(events, ['early'])
+  })
+
   itForEachSeed('if a restarted member has joined it while both were searching', withSnapshots, async (cluster) => {
     await cluster.start(['running', 'restarted', 'new'])
     for (let count = 0; count < MANY; count++) await send(cluster, 'running', 'old')
@@ -78,6 +122,32 @@ describe('a member that joins a cluster with many events has its own earlier eve
   })
 })
 
+describe('after a restart of all members with snapshots', () => {
+  itForEachSeed('each gets the startup events, and none warns events-missed', withSnapshots, async (cluster) => {
+    const names = ['first', 'second']
+    await cluster.start(names)
+    for (let count = 0; count < FEW; count++) await send(cluster, 'first', 'old')
+    await cluster.run(GOSSIP_MS)
+    for (const name of names) cluster.crash(name)
+    await cluster.run(60_000)
+
+    const events: Record<string, string[]> = {}
+    const warningCodes: string[] = []
+    for (const name of names) {
+      await cluster.restart(name, { joins: false })
+      events[name] = received(cluster, name)
+      cluster.member(name).on('warning', ({ code }) => warningCodes.push(code))
+      await send(cluster, name, `from ${name}`)
+      await join(cluster, name, names)
+    }
+    // A member only warns about a missing event after two more push/pull intervals.
+    await cluster.run(3 * SYNCS_MS)
+
+    assert.deepEqual(events, { first: ['from first', 'from second'], second: ['from second', 'from first'] })
+    assert.ok(!warningCodes.includes('events-missed'), `warnings: ${warningCodes}`)
+  })
+})
+
 /** Has `lone` start a cluster and send events, with `new` as a seed that isn't running. */
 async function runAlone(cluster: Cluster, oldCount: number, absence: CrashOptions): Promise<void> {
   // Only `restart` can start a process that doesn't join.
@@ -90,6 +160,19 @@ async function runAlone(cluster: Cluster, oldCount: number, absence: CrashOption
   await cluster.until(() => cluster.member('lone').isReady)
   for (let count = 0; count < oldCount; count++) await send(cluster, 'lone', 'old')
   await cluster.run(60_000)
+}
+
+/** Starts a cluster with `MANY` events. `new` can't reach its seed there, so it starts a cluster of its own. */
+async function startCutOff(cluster: Cluster): Promise<void> {
+  await cluster.start(['running', 'seed', 'new'])
+  await cluster.leave('new')
+  for (let count = 0; count < MANY; count++) await send(cluster, 'running', 'old')
+  await cluster.run(SYNCS_MS)
+
+  cluster.partition([['running', 'seed'], ['new']])
+  await cluster.restart('new', { joins: false })
+  await join(cluster, 'new', ['seed'])
+  await cluster.until(() => cluster.member('new').isReady)
 }
 
 /** Starts `new`, and checks the events that both members send before and after `meet`. */
