@@ -8,7 +8,7 @@ import { Address, parseIp } from '../../../src/wire/address.ts'
 /** A member that has acked a ping, and lists `known` as alive. */
 function contacted(one: ListedMember, known: readonly ListedMember[]): Contacted {
   const list = new Map([one, ...known].map((member) => [member.name, member]))
-  return { member: one, udpMs: 1, tcp: Object.assign(list, { longDead: [] }) }
+  return { member: one, udpMs: 1, tcp: Object.assign(list, { longDead: [], isSearching: false }) }
 }
 
 function listed(name: string, ip: string): ListedMember {
