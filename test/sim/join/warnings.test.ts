@@ -31,16 +31,24 @@ scenario(
   },
 )
 
-describe('the warning that no seed points to another process', () => {
+describe('the warning that a member takes every seed for its own address', () => {
   async function warns(world: World, pod: Pod): Promise<boolean> {
     await world.run(11_000)
-    return pod.warnings.join().includes('no seed points to another process')
+    return pod.warnings.join().includes('takes every seed for its own address')
   }
 
   scenario("comes after 10 s if the only seed is the member's own address", async (world) => {
     const pod = world.add(OWN)
     await world.finish(pod.join([OWN]))
     assert.equal(await warns(world, pod), true)
+  })
+
+  scenario("mentions `advertise`, which may be another member's address", async (world) => {
+    await world.deploy('web', [SEED])
+    const pod = world.add(OWN, { advertise: SEED })
+    await world.finish(pod.join([SEED, OWN]))
+    assert.equal(await warns(world, pod), true)
+    assert.match(pod.warnings.join(), /If one is another member's, fix 'advertise'/)
   })
 
   for (const [what, seeds, options] of [

@@ -105,7 +105,8 @@ describe('D-78: a member that restarts with a wrong option `advertise`', () => {
       warnings,
       new Set([
         'two warning advertise-unreachable: peers list this member at 10.0.0.2:7946 instead of 10.0.0.99:7946: ' +
-          "open the port for UDP and TCP, or set 'advertise' to an address that peers can reach",
+          "open the port for UDP and TCP, change 'bind' if it's a loopback address, " +
+          "or else set 'advertise' to an address that peers can reach",
       ]),
     )
   })
