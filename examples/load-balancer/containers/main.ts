@@ -1,9 +1,9 @@
 // Runs HAProxy and two web servers in separate containers, then adds a server, stops one and kills one. In each
 // container, s6 supervises the service and whichever program joins the cluster:
 //
-//   npx tsx examples/load-balancer/containers/main.ts library    the programs that use the library
-//   npx tsx examples/load-balancer/containers/main.ts agent      agent.ts, which runs scripts
-//   npx tsx examples/load-balancer/containers/main.ts serf       `serf agent` with the same scripts
+//   node --import tsx examples/load-balancer/containers/main.ts library    the programs that use the library
+//   node --import tsx examples/load-balancer/containers/main.ts agent      agent.ts, which runs scripts
+//   node --import tsx examples/load-balancer/containers/main.ts serf       `serf agent` with the same scripts
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { join, relative } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
