@@ -85,6 +85,26 @@ describe('dropped broadcasts cause no warning if a member event explains them:',
   })
 })
 
+describe('a connection that TCP did open causes no such warning', () => {
+  scenario("if it's lost later", async (world) => {
+    const { sender, warnings } = await startPair(world, 'connects')
+    await world.finish(sender.sendToAll('note'))
+    world.simulation.network.links.addRule(({ carries }) => (carries === 'stream' ? 'drop' : 'pass'))
+    const results = await world.finish(sender.sendToAll('note', 1, { timeoutMs: 30_000 }))
+    await world.run(5000)
+    assert.match(results.find(({ error }) => error)?.error?.message ?? '', /^lost the connection to web/)
+    assert.deepEqual(warnings, [])
+  })
+
+  scenario('if it fails before the recipient has accepted it', async (world) => {
+    const { sender, warnings } = await startPair(world, 'EPIPE')
+    const results = await world.finish(sender.sendToAll('note'))
+    await world.run(5000)
+    assert.match(results.find(({ error }) => error)?.error?.message ?? '', /EPIPE/)
+    assert.deepEqual(warnings, [])
+  })
+})
+
 /** Starts two members. Once this resolves, the sender's next message needs a dial, which leads to `result`. */
 async function startPair(world: World, result: DialResult): Promise<Pair> {
   const sender = world.add(SENDER)
@@ -116,6 +136,7 @@ function interceptDials({ host }: Pod, resultNow: () => DialResult): void {
       if (result === 'no-response') return unanswered
 
       unanswered.destroy()
+      if (result === 'EPIPE') host.defer(() => stream.opened?.()) // Only an open connection can fail like that.
       host.defer(() => stream.closed(Object.assign(new Error(result), { code: result })))
       return unanswered
     }
