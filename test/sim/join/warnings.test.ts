@@ -48,7 +48,7 @@ describe('the warning that a member takes every seed for its own address', () =>
     const pod = world.add(OWN, { advertise: SEED })
     await world.finish(pod.join([SEED, OWN]))
     assert.equal(await warns(world, pod), true)
-    assert.match(pod.warnings.join(), /If one is another member's, fix 'advertise'/)
+    assert.match(pod.warnings.join(), /If a seed is really a peer, fix 'advertise'/)
   })
 
   for (const [what, seeds, options] of [
