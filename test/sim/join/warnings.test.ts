@@ -31,10 +31,10 @@ scenario(
   },
 )
 
-describe('the warning that a member takes every seed for its own address', () => {
+describe("the warning that every seed looks like the member's own address", () => {
   async function warns(world: World, pod: Pod): Promise<boolean> {
     await world.run(11_000)
-    return pod.warnings.join().includes('takes every seed for its own address')
+    return pod.warnings.join().includes("every seed looks like this member's own address")
   }
 
   scenario("comes after 10 s if the only seed is the member's own address", async (world) => {

@@ -27,6 +27,19 @@ it('names the IP versions if a member does not see another one as alive, and onl
   assert.deepEqual(ofSix, [{ code: 'other-ip-version', others: ['two'] }])
 })
 
+it('names `bind` before `advertise` for a member at a loopback address', () => {
+  const local = contacted(listed('web-1', '127.0.0.1'), [])
+  const text = textOf([{ ...local.member, problems: problemsOf(local, [local], false) }])
+  assert.match(text, /^web-1: .*`bind`.*`advertise`/m)
+})
+
+it("names `advertise` before `allowedCidrs` if a member doesn't list a running one", () => {
+  const [seed, container] = [listed('seed', '10.0.0.1'), listed('container', '172.17.0.2')]
+  const ofSeed = contacted(seed, [])
+  const text = textOf([{ ...seed, problems: problemsOf(ofSeed, [ofSeed, contacted(container, [seed])], true) }])
+  assert.match(text, /^seed: .*`advertise`.*`allowedCidrs`/m)
+})
+
 it("mentions forwarded ports if a listed member doesn't respond at the address that it advertises", () => {
   const member = listed('web-1', '10.42.0.2')
   const unreachable: Contacted = { member, udpMs: undefined, tcp: 'no-connection' }
