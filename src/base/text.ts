@@ -18,6 +18,13 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => `\\u{${(character.codePointAt(0) as number).toString(16)}}`)
 }
 
+/** Like `JSON.stringify`, but escapes every unprintable character. The result parses to the same value. */
+export function printableJson(value: object): string {
+  // Each unprintable character is a single UTF-16 code unit, so it fits JSON's four digits.
+  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return JSON.stringify(value).replace(UNPRINTABLE, escaped)
+}
+
 /**
  * Returns true if the text almost certainly contains a secret key. Use this to reject a value that could be valid.
  * Base64 that's part of a longer name, as in `node-<hash>.snap`, doesn't count.
