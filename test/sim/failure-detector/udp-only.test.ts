@@ -20,7 +20,7 @@ function warningsOf(cluster: Cluster): (readonly [by: string, message: string])[
 
 const dropTcp = ({ carries }: Transmission) => (carries === 'stream' ? 'drop' : 'pass')
 
-const BLOCKED = /\(TCP connection failed: timed out after 10000 ms\): open the TCP port/
+const BLOCKED = /\(TCP connection failed: timed out after 10000 ms\): open the port for TCP and UDP/
 const LONG_LOST =
   /\(connected over TCP, but got no response: timed out after 10000 ms\): the network may be dropping large packets/
 

@@ -7,7 +7,8 @@ import { type Pod, scenario, type World } from '../join/support.ts'
 
 const SENDER = '10.0.0.1'
 const RECIPIENT = '10.0.0.2'
-const ADVICE = "Check for a firewall that blocks this TCP port, a network fault, or a machine that's down or overloaded"
+const ADVICE =
+  "Check for a firewall (open this port for TCP and UDP), a network fault, or a machine that's down or overloaded"
 /** Large enough that a timeout could be blamed on the MTU. */
 const LARGE = new Uint8Array(5000)
 /** A dial to this address gets no response, because no machine has it. */
@@ -53,7 +54,7 @@ describe("if TCP doesn't connect to an alive member,", () => {
   })
 
   for (const code of ['ECONNREFUSED', 'ECONNRESET'] as const)
-    scenario(`${code} causes no warning and blames no firewall, because every exit causes it`, async (world) => {
+    scenario(`${code} causes no warning and blames no firewall, because most exits cause it`, async (world) => {
       const { sender, warnings } = await startPair(world, code)
       const results = await world.finish(sender.sendToAll('note'))
       await world.run(30_000)
