@@ -94,7 +94,7 @@ it('a member that still reads plain text forwards other queries', async () => {
   await cluster.close()
 })
 
-/** Starts a cluster in rollout 3 of "Encrypt a running cluster" (security.md): only `lenient` still reads plain text. */
+/** Starts a cluster in rollout 3 of "Encrypt a running cluster" (security.md): only `lenient` reads plain text. */
 async function startLastRollout() {
   const options = (name: string) => ({ secretKey: [FIRST_KEY, SECOND_KEY], verifyIncoming: name === 'upgraded' })
   const cluster = new Cluster({ seed: 1, options })
