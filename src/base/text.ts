@@ -18,6 +18,12 @@ export function printable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => `\\u{${(character.codePointAt(0) as number).toString(16)}}`)
 }
 
+/** Cuts a text to at most `maxLength` UTF-16 code units, and marks the cut with `…`. Never splits a surrogate pair. */
+export function truncated(text: string, maxLength: number): string {
+  if (text.length <= maxLength) return text
+  return `${text.slice(0, maxLength - 1).replace(/[\ud800-\udbff]$/, '')}…`
+}
+
 /** Like `JSON.stringify`, but escapes every unprintable character. The result parses to the same value. */
 export function printableJson(value: object): string {
   // Each unprintable character is a single UTF-16 code unit, so it fits JSON's four digits.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { containsSecretKey, mayContainSecretKey, printable } from '../../../src/base/text.ts'
+import { containsSecretKey, mayContainSecretKey, printable, truncated } from '../../../src/base/text.ts'
 
 describe('printable()', () => {
   it('does not change printable text in any script', () => {
@@ -12,6 +12,18 @@ describe('printable()', () => {
     assert.equal(printable('\u001b[2K\u009b1A\u007f'), '\\u{1b}[2K\\u{9b}1A\\u{7f}')
     assert.equal(printable('\u2028\u202egnp\u2066\u200f'), '\\u{2028}\\u{202e}gnp\\u{2066}\\u{200f}')
     assert.equal(printable('x\ud800'), 'x\\u{d800}')
+  })
+})
+
+describe('truncated()', () => {
+  it('keeps a text that fits, and otherwise ends it with a mark, within the limit', () => {
+    assert.equal(truncated('web-1', 5), 'web-1')
+    assert.equal(truncated('web-12', 5), 'web-…')
+  })
+
+  it("doesn't split a surrogate pair", () => {
+    assert.equal(truncated('🦊🦊🦊', 4), '🦊…')
+    assert.equal(truncated('🦊🦊🦊', 5), '🦊🦊…')
   })
 })
 
