@@ -4,6 +4,7 @@ import type { ListedMember } from '../../../src/cli/client.ts'
 import { type Contacted, problemsOf } from '../../../src/cli/diagnosis.ts'
 import { textOf } from '../../../src/cli/print.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
+import { podIp, podName, podTags } from '../../production-values.ts'
 
 /** A member that has acked a ping, and lists `known` as alive. */
 function contacted(one: ListedMember, known: readonly ListedMember[]): Contacted {
@@ -45,4 +46,24 @@ it("mentions forwarded ports if a listed member doesn't respond at the address t
   const unreachable: Contacted = { member, udpMs: undefined, tcp: 'no-connection' }
   const text = textOf([{ ...member, problems: problemsOf(unreachable, [unreachable], true) }])
   assert.match(text, /^web-1: .*forwarded port, run this command inside/m)
+})
+
+it('has a column for problems before the tags, but only if a member has a problem', () => {
+  const healthy = { ...listed(podName(1), podIp(1)), tags: podTags(1), problems: [] }
+  const problems = [{ code: 'udp-blocked', others: [] }] as const
+  const blocked = { ...listed(podName(2), podIp(2)), tags: podTags(2), problems }
+  assert.match(textOf([healthy]), /^name .* sees alive +tags$/m)
+
+  const [headings = '', healthyRow = '', blockedRow = ''] = textOf([healthy, blocked]).split('\n')
+  assert.match(headings, /sees alive +problem +tags$/)
+  assert.match(healthyRow.slice(headings.indexOf('problem')), /^ +app\S+version=2\.14\.1$/)
+  assert.match(blockedRow.slice(headings.indexOf('problem')), /^TCP works, UDP is blocked +app\S+version=2\.14\.2$/)
+  assert.equal(healthyRow.indexOf('app.'), headings.indexOf('tags'))
+})
+
+it('prints valid tags whole even if they need escapes, and marks the cut of an oversized name or tag', () => {
+  const rowOf = (name: string, note: string) =>
+    textOf([{ ...listed(name, podIp(1)), tags: { note }, problems: [] }]).split('\n')[1] ?? ''
+  assert.match(rowOf(podName(1), '\n'.repeat(430)), / note=(\\u\{a\}){430}$/)
+  assert.match(rowOf('n'.repeat(60_000), 't'.repeat(60_000)), /^n{299}… .* note=t{994}…$/)
 })
