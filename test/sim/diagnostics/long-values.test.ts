@@ -74,7 +74,7 @@ describe('the warning join-failed about four pods', () => {
   })
 })
 
-scenario('a message without a handler gets its advice, although every tag differs', async (world) => {
+scenario('a message without a handler gets its advice first, and then all ten tags that differ', async (world) => {
   const [sender, receiver] = (await deploy(world, [1, 2])) as [Pod, Pod]
   const sent = sender.send(podName(2), 'orders.v2/cache.invalidate')
   const error = await world.finish(sent.then(() => assert.fail('it was handled'), String))
@@ -82,7 +82,7 @@ scenario('a message without a handler gets its advice, although every tag differ
   assert.equal(receiver.warnings.length, 1)
   for (const text of [error, ...receiver.warnings]) {
     assert.match(text, /no handler\. Check the name for typos, and call onMessage\(\) before join\(\)\./)
-    assert.match(text, /with the same role\. The receiver has .*version=2\.14\.2, the sender has .*…$/)
+    assert.match(text, /with the same role\. The receiver has .*version=2\.14\.2, the sender has .*version=2\.14\.1$/)
   }
 })
 
@@ -91,7 +91,7 @@ scenario("a handler's error keeps its cause after a long message name, and both 
   const name = `${SERVICE_NAME}/${podName(2)}`
   receiver.onMessage(name, () => Promise.reject(new Error(`deadlock in: ${'select "id", '.repeat(1000)}`)))
 
-  const message = /^[\w-]+: "[\w./-]{99}…": deadlock in: select .{800,900}…$/
+  const message = /^[\w-]+: "[\w./-]{99}…": deadlock in: select .{1600,1700}…$/
   await assert.rejects(world.finish(sender.send(podName(2), name)), { message })
 })
 
