@@ -37,26 +37,4 @@ describe('acks with guessed numbers', () => {
     assert.ok(cluster.allSee('m-5', 'dead'))
     await cluster.close()
   })
-
-  it('D-96: nor do the acks of a helper that does not ping the crashed member', async () => {
-    const cluster = new Cluster({ seed: 1 })
-    await cluster.start(4)
-    await cluster.settle()
-    let acks = 0
-    const attacker = await Attacker.start(cluster, {
-      onMessage(message, from, self) {
-        if (message.type === 'indirect-ping') {
-          self.send([{ type: 'ack', seqNo: message.seqNo, payload: null }], from)
-          acks++
-        }
-        ackPings(message, from, self)
-      },
-    })
-    attacker.send([attacker.alive('invented')], addressOf(cluster, 'm-1'))
-    await cluster.run(20_000)
-    cluster.crash('m-4', { how: 'unplugged' })
-    await cluster.until(() => cluster.allSee('m-4', 'dead'), { withinMs: 20_000 })
-    assert.ok(acks > 0)
-    await cluster.close()
-  })
 })

@@ -70,7 +70,7 @@ describe('explain', () => {
     ['ack after 0.600 s, through m3', { kind: 'ack-received', afterMs: 600, how: 'through-helper', helper: 'm3' }],
     ['ack after 1.000 s, over TCP only', { kind: 'ack-received', afterMs: 1000, how: 'over-tcp' }],
     [
-      'the probe failed; 2 of 3 helpers reported back without an ack; local health score 1 (0 is best)',
+      'the probe failed; 2 of 3 helpers asked to report back did so; local health score 1 (0 is best)',
       { kind: 'probe-failed', nacks: 2, nacksWanted: 3, health: 1 },
     ],
     ['the probe failed', { kind: 'probe-failed', nacks: 0, nacksWanted: 0, health: 0 }],
