@@ -10,7 +10,8 @@ const A = ['a1', 'a2']
 const B = ['b1', 'b2']
 
 describe('D-110: while random links are down', () => {
-  for (const seed of [1, 2, 3]) {
+  // The first three all have the profile `wan` and a crash. Seed 9 has the default profile and a machine failure.
+  for (const seed of [1, 2, 3, 9]) {
     it(`suspicions die down, and a failure is detected: npm run explore -- --links --seed ${seed}`, async () => {
       const { problems } = await runPartialPartition(partialPartitionOf(seed))
       assert.deepEqual(problems, [])
@@ -37,6 +38,18 @@ describe('D-110: two zones have lost their link', () => {
     )
     assert.deepEqual(warnings, new Set(['member-unreachable']))
     await assert.rejects(cluster.finish(a1.send('b1', 'hello', '')), { code: 'ERR_TIMEOUT' })
+  })
+
+  itForEachSeed('if only UDP is blocked, a warning says so', SETUP, async (cluster) => {
+    await cluster.start([...A, ...B, 'c1'])
+    await cluster.settle()
+    const warnings = new Set<string>()
+    for (const name of cluster.names) cluster.member(name).on('warning', ({ code }) => warnings.add(code))
+
+    for (const one of A) for (const other of B) cluster.cut(one, other, { kind: 'packets' })
+    await cluster.run(90_000)
+
+    assert.deepEqual(warnings, new Set(['member-unreachable', 'udp-unreachable']))
   })
 
   itForEachSeed('a zone keeps its keys, until its members call setReady(false)', SETUP, async (cluster) => {
