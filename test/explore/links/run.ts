@@ -13,7 +13,7 @@ const LEARNING_ROUNDS = 15
 const QUIET_ROUNDS = 5
 const MAX_SUSPICIONS = 3
 /** For how long a running member may be listed as dead, in push/pull intervals. */
-const MAX_DEAD_PUSH_PULLS = 3
+const MAX_DEAD_PUSH_PULLS = 5
 /** How soon all survivors have to list a failed member as dead, in probe intervals. */
 const DETECT_WITHIN = 60
 
