@@ -109,6 +109,10 @@ describe('explain', () => {
       'an unnamed member confirmed the suspicion: will be declared dead in 3.000 s unless it refutes',
       { kind: 'confirmed', by: '', confirmations: 2, endsInMs: 3000 },
     ],
+    [
+      'm4 confirmed the suspicion: it has no time left to refute',
+      { kind: 'confirmed', by: 'm4', confirmations: 2, endsInMs: 0 },
+    ],
     ['it refuted the suspicion (incarnation 2)', { kind: 'refuted', incarnation: 2 }],
     ['us declared it dead (incarnation 2)', { kind: 'dead', by: 'us', incarnation: 2 }],
     [
