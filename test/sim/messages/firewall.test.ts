@@ -86,18 +86,19 @@ describe('dropped broadcasts cause no warning if a member event explains them:',
   })
 })
 
-describe('a connection that TCP did open causes no such warning', () => {
-  scenario("if it's lost later", async (world) => {
+describe('a connection that TCP did open', () => {
+  scenario("causes another warning if it's lost later", async (world) => {
     const { sender, warnings } = await startPair(world, 'connects')
     await world.finish(sender.sendToAll('note'))
     world.simulation.network.links.addRule(({ carries }) => (carries === 'stream' ? 'drop' : 'pass'))
     const results = await world.finish(sender.sendToAll('note', 1, { timeoutMs: 30_000 }))
     await world.run(5000)
     assert.match(results.find(({ error }) => error)?.error?.message ?? '', /^lost the connection to web/)
-    assert.deepEqual(warnings, [])
+    assert.equal(warnings.length, 1)
+    assert.match(warnings.join(), /^messages to web may have been lost, because nothing was received/)
   })
 
-  scenario('if it fails before the recipient has accepted it', async (world) => {
+  scenario('causes no warning if it fails before the recipient has accepted it', async (world) => {
     const { sender, warnings } = await startPair(world, 'EPIPE')
     const results = await world.finish(sender.sendToAll('note'))
     await world.run(5000)

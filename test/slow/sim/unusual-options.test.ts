@@ -123,7 +123,9 @@ async function live(run: Run): Promise<void> {
     const hangWarnings = run.intervalMs >= 5000 ? [...FAULT_WARNINGS, 'message-invalid'] : FAULT_WARNINGS
     await run.step(hangWithinLimit, { deaths: [], warnings: hangWarnings })
     if (run.pause.maxMs <= LONGEST_FAULT_MS) await run.step(hangTooLong, { deaths: [last], warnings: hangWarnings })
-    await run.step(hangAndCrash, { deaths: [last], warnings: FAULT_WARNINGS })
+    // With slow probes, the broadcast's connection is also lost before anyone suspects the hung process.
+    const broadcastWarnings = run.intervalMs >= 5000 ? [...FAULT_WARNINGS, 'message-failed'] : FAULT_WARNINGS
+    await run.step(hangAndCrash, { deaths: [last], warnings: broadcastWarnings })
     await run.step(loseMachine, { deaths: [last, second], warnings: FAULT_WARNINGS })
     await run.step(partitionWithinLimit, { deaths: [], warnings: FAULT_WARNINGS })
   }
