@@ -1,6 +1,7 @@
 // Zones a and b can't reach each other, and both reach zone c: "Zones and regions" in docs/deployment/networking.md.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { HistoryEntry } from '../../../src/swim/members/history.ts'
 import { partialPartitionOf } from '../../explore/links/plans.ts'
 import { runPartialPartition } from '../../explore/links/run.ts'
 import { itForEachSeed } from '../support/seeds.ts'
@@ -52,6 +53,25 @@ describe('D-110: two zones have lost their link', () => {
     assert.deepEqual(warnings, new Set(['member-unreachable', 'udp-unreachable']))
   })
 
+  itForEachSeed('a suspect that acks through a helper stays alive', { ...SETUP, seeds: 12 }, async (cluster) => {
+    await cluster.start([...A, ...B, 'c1'])
+    await cluster.settle()
+    cluster.partition([A, B])
+    await cluster.run(20_000 + 170 * (cluster.seed % 12))
+
+    // Zone a loses its only helper for a moment. So it suspects members of b, and its gossip about that is lost.
+    cluster.partition([A, ['c1']])
+    await cluster.run(2000)
+    cluster.heal('c1')
+    await cluster.run(30_000)
+
+    assert.deepEqual(
+      cluster.events.filter(({ type }) => type === 'member-dead'),
+      [],
+    )
+    assert.ok(cluster.names.every((name) => cluster.allSee(name, 'alive')))
+  })
+
   itForEachSeed('a zone keeps its keys, until its members call setReady(false)', SETUP, async (cluster) => {
     await cluster.start([...A, ...B, 'c1'])
     await cluster.settle()
@@ -71,3 +91,32 @@ describe('D-110: two zones have lost their link', () => {
     assert.deepEqual(ownersSeenFromA(), [...A, 'c1'])
   })
 })
+
+itForEachSeed(
+  'D-110: earlier packet loss adds no pings to the load of an overloaded member',
+  SETUP,
+  async (cluster) => {
+    await cluster.start(10)
+    await cluster.settle()
+    const peers = cluster.names.filter((name) => name !== 'm-1').map((name) => cluster.member(name))
+
+    cluster.links({ lossRatio: 0.05 })
+    await cluster.run(60_000)
+    cluster.links({ lossRatio: 0 })
+    await cluster.run(40_000) // Each member probes all of its peers in this time.
+
+    const busySince = cluster.now
+    cluster.busy('m-1', 2000)
+    await cluster.run(20_000)
+    cluster.busy('m-1', 0)
+
+    // Each helper pings the overloaded member. We look at each peer's first attempt, before it has found a new helper.
+    const helperCounts = peers.flatMap((peer) => {
+      const entries = peer.explain('m-1').entries as readonly HistoryEntry[]
+      const attempts = entries.filter((entry) => entry.kind === 'indirect-ping-sent')
+      return attempts.find(({ atMs }) => atMs > busySince)?.helpers.length ?? []
+    })
+    assert.ok(helperCounts.length >= 3, `only ${helperCounts.length} peers have asked helpers`)
+    assert.deepEqual(new Set(helperCounts), new Set([3]))
+  },
+)

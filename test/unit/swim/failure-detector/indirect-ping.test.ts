@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { gossipTick } from '../../../../src/swim/dissemination/gossip.ts'
 import { schedulePushPull } from '../../../../src/swim/dissemination/push-pull-schedule.ts'
-import { at, type Bench, bench, indirectPing, left, named, suspect } from '../support.ts'
+import { alive, at, type Bench, bench, indirectPing, left, named, ping, suspect } from '../support.ts'
+
+const RARE_PUSH_PULLS = { pushPullIntervalMs: 3_600_000 }
 
 interface IndirectPhase {
   readonly seqNo: number
@@ -52,19 +54,28 @@ describe('D-110: an indirect ping', () => {
     assert.equal(second.requests.length, 5)
   })
 
-  it('goes to the helper that relayed the last ack of another target', () => {
+  it('goes to the helper that relayed the last ack of another target, although others have acked directly since', () => {
     const made = bench(10)
-    ackThrough(made, 'm7', missPing(made, 'm2'))
-    assert.deepEqual(provenHelpers(missPing(made, 'm3')), ['m7'])
+    ackThrough(made, 'm7', missPing(made, 'm3'))
+    ackThrough(made, 'm2', missPing(made, 'm2'))
+    assert.deepEqual(provenHelpers(missPing(made, 'm2')), ['m7'])
   })
 
-  it("forgets the target's helper once the target has acked directly", () => {
+  it('forgets a helper once the member that it helped with has acked directly', () => {
     const made = bench(10)
     ackThrough(made, 'm7', missPing(made, 'm2'))
     ackThrough(made, 'm2', missPing(made, 'm2'))
+    assert.deepEqual(provenHelpers(missPing(made, 'm2')), [])
+  })
 
-    // It's still the latest helper of any target, so it's asked once instead of twice.
-    assert.deepEqual(provenHelpers(missPing(made, 'm2')), ['m7'])
+  it('forgets a helper once the member that it helped with is no longer listed', () => {
+    const made = bench(10)
+    ackThrough(made, 'm7', missPing(made, 'm2'))
+    made.learn(left('m2', 1))
+    made.passTo(made.now + 2 * made.options.gossipToTheDeadMs)
+
+    assert.equal(made.status('m2'), undefined)
+    assert.deepEqual(provenHelpers(missPing(made, 'm3')), [])
   })
 
   it('remembers the helper whose ack came only during the machine check', () => {
@@ -105,6 +116,38 @@ describe('D-110: an indirect ping', () => {
   })
 })
 
+describe('D-110: a relayed ack causes', () => {
+  /** Returns the members that get a push/pull within the next 500 ms. */
+  function nextPartners(made: Bench): string[] {
+    made.advanceTo(made.now + 500)
+    return made.effects().flatMap((effect) => {
+      return effect.kind === 'request' && effect.purpose === 'push-pull' ? [made.swim.members.at(effect.to)!.name] : []
+    })
+  }
+
+  it('a push/pull with the helper if the target is suspect', () => {
+    const made = bench(10, RARE_PUSH_PULLS)
+    const phase = missPing(made, 'm2')
+    made.receive(suspect('m2', 1))
+    ackThrough(made, 'm7', phase)
+    assert.deepEqual(nextPartners(made), ['m7'])
+  })
+
+  it('such a push/pull during the machine check too', () => {
+    const made = bench(10, RARE_PUSH_PULLS)
+    const failed = missPing(made, 'm2')
+    made.advanceTo(made.now + 600)
+    ackThrough(made, 'm7', failed)
+    assert.deepEqual(nextPartners(made), ['m7'])
+  })
+
+  it('no push/pull if the target is alive', () => {
+    const made = bench(10, RARE_PUSH_PULLS)
+    ackThrough(made, 'm7', missPing(made, 'm2'))
+    assert.deepEqual(nextPartners(made), [])
+  })
+})
+
 it('D-6: a helper tells a requester that it suspects it', () => {
   const made = bench(5)
   const messagesToRequester = () => {
@@ -121,7 +164,8 @@ it('D-6: a helper tells a requester that it suspects it', () => {
 describe('D-110: a peer that only acks through helpers', () => {
   /** Returns a member that knows two peers. The last `count` acks of `m2` came through `m3`. */
   function afterRelayedAcks(count: number, tcp: 'fails' | 'connects' | 'connects after the ack' = 'fails'): Bench {
-    const made = bench(3, { pushPullIntervalMs: 3_600_000 })
+    const made = bench(3, RARE_PUSH_PULLS)
+    made.receive(ping('m1', 1), alive('m1', 0)) // Without these, it would blame its own address instead of UDP.
     for (let probe = 0; probe < count; probe++) {
       const phase = missPing(made, 'm2')
       if (tcp === 'connects') made.swim.requestOpened(phase.tcpPingId)
@@ -178,6 +222,23 @@ describe('D-110: a peer that only acks through helpers', () => {
       assert.deepEqual(randomPartners(made), ['m2', 'm3'])
     })
   }
+
+  function warningCodes({ delegate }: Bench): string[] {
+    return delegate.warnings.map(({ code }) => code)
+  }
+
+  it('is reported with `udp-unreachable` after 16 relayed acks, if TCP connects', () => {
+    assert.deepEqual(warningCodes(afterRelayedAcks(15, 'connects')), ['member-unreachable'])
+    assert.equal(warningCodes(afterRelayedAcks(16, 'connects')).at(-1), 'udp-unreachable')
+  })
+
+  it("isn't reported with `udp-unreachable` if the link heals between the UDP ping and the TCP ping", () => {
+    const made = afterRelayedAcks(15)
+    const healing = missPing(made, 'm2')
+    made.swim.requestOpened(healing.tcpPingId)
+    ackThrough(made, 'm3', healing)
+    assert.deepEqual(warningCodes(made), ['member-unreachable', 'member-unreachable'])
+  })
 
   it('gets no push/pulls once TCP fails too', () => {
     const made = afterRelayedAcks(8, 'connects')
