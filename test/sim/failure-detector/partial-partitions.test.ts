@@ -92,31 +92,32 @@ describe('D-110: two zones have lost their link', () => {
   })
 })
 
-itForEachSeed(
-  'D-110: earlier packet loss adds no pings to the load of an overloaded member',
-  SETUP,
-  async (cluster) => {
+describe('D-110: an overloaded member', () => {
+  itForEachSeed('gets no extra pings because of earlier packet loss', SETUP, async (cluster) => {
     await cluster.start(10)
     await cluster.settle()
-    const peers = cluster.names.filter((name) => name !== 'm-1').map((name) => cluster.member(name))
-
     cluster.links({ lossRatio: 0.05 })
     await cluster.run(60_000)
     cluster.links({ lossRatio: 0 })
     await cluster.run(40_000) // Each member probes all of its peers in this time.
 
     const busySince = cluster.now
-    cluster.busy('m-1', 2000)
-    await cluster.run(20_000)
+    cluster.busy('m-1', 2750)
+
+    // Each helper pings the overloaded member. We count those of each peer's first attempt, because later a peer can
+    // have a new proven helper. And we look every second, because the history drops old entries.
+    const helperCounts = new Map<string, number>()
+    for (let second = 0; second < 60 && helperCounts.size < 5; second++) {
+      await cluster.run(1000)
+      for (const name of cluster.names.filter((name) => !helperCounts.has(name))) {
+        const entries = cluster.member(name).explain('m-1').entries as readonly HistoryEntry[]
+        const attempt = entries.find(({ kind, atMs }) => kind === 'indirect-ping-sent' && atMs > busySince)
+        if (attempt?.kind === 'indirect-ping-sent') helperCounts.set(name, attempt.helpers.length)
+      }
+    }
     cluster.busy('m-1', 0)
 
-    // Each helper pings the overloaded member. We look at each peer's first attempt, before it has found a new helper.
-    const helperCounts = peers.flatMap((peer) => {
-      const entries = peer.explain('m-1').entries as readonly HistoryEntry[]
-      const attempts = entries.filter((entry) => entry.kind === 'indirect-ping-sent')
-      return attempts.find(({ atMs }) => atMs > busySince)?.helpers.length ?? []
-    })
-    assert.ok(helperCounts.length >= 3, `only ${helperCounts.length} peers have asked helpers`)
-    assert.deepEqual(new Set(helperCounts), new Set([3]))
-  },
-)
+    assert.ok(helperCounts.size >= 5, `only ${helperCounts.size} peers have asked helpers`)
+    assert.deepEqual(new Set(helperCounts.values()), new Set([3]))
+  })
+})
