@@ -240,6 +240,12 @@ describe('D-110: a peer that only acks through helpers', () => {
     assert.deepEqual(warningCodes(made), ['member-unreachable', 'member-unreachable'])
   })
 
+  it("isn't reported with `udp-unreachable` if TCP has stopped connecting", () => {
+    const made = afterRelayedAcks(14, 'connects')
+    for (let probe = 0; probe < 2; probe++) ackThrough(made, 'm3', missPing(made, 'm2'))
+    assert.deepEqual(warningCodes(made), ['member-unreachable', 'member-unreachable'])
+  })
+
   it('gets no push/pulls once TCP fails too', () => {
     const made = afterRelayedAcks(8, 'connects')
     for (let probe = 0; probe < 2; probe++) ackThrough(made, 'm3', missPing(made, 'm2'))
