@@ -57,7 +57,7 @@ describe('D-110: two zones have lost their link', () => {
     await cluster.start([...A, ...B, 'c1'])
     await cluster.settle()
     cluster.partition([A, B])
-    await cluster.run(20_000 + 170 * (cluster.seed % 12))
+    await cluster.run(20_000 + 170 * (cluster.seed % 12)) // The next fault hits another phase of the probes.
 
     // Zone a loses its only helper for a moment. So it suspects members of b, and its gossip about that is lost.
     cluster.partition([A, ['c1']])

@@ -141,6 +141,14 @@ describe('D-110: a relayed ack causes', () => {
     assert.deepEqual(nextPartners(made), ['m7'])
   })
 
+  it("no push/pull in the papers' detectors, which don't reuse helpers", () => {
+    const made = bench(10, { ...RARE_PUSH_PULLS, reusesHelpers: false })
+    const phase = missPing(made, 'm2')
+    made.receive(suspect('m2', 1))
+    ackThrough(made, 'm7', phase)
+    assert.deepEqual(nextPartners(made), [])
+  })
+
   it('no push/pull if the target is alive', () => {
     const made = bench(10, RARE_PUSH_PULLS)
     ackThrough(made, 'm7', missPing(made, 'm2'))
