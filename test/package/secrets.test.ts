@@ -64,7 +64,7 @@ it('no error class, warning or trace shows a secret key', async () => {
   await fails(joinWith({ snapshotPath: 'keys' }, `["${KEY_32}"]\n`))
 
   const config = { secretKey: KEY_32 }
-  cluster.member('m-2').onMessage('throws', () => assert.fail('no'))
+  cluster.member('m-2').onMessage('throws', () => Promise.reject(new Error('no')))
   cluster.member('m-2').onMessage('hangs', () => new Promise(() => {}))
   for (const name of ['throws', 'hangs', 'unknown']) await fails(member.send('m-2', name, config, { timeoutMs: 500 }))
   await fails(member.send('nobody', 'config', config))

@@ -161,7 +161,10 @@ export class Links {
     return this.#cuts.get(one)?.get(other) !== 'all' && this.#cuts.get(other)?.get(one) !== 'all'
   }
 
-  /** Adds a custom network fault, and returns a function that removes it. Rules run in the order you added them. */
+  /**
+   * Adds a custom network fault, and returns a function that removes it. Rules run in the order you added them. Don't
+   * assert in a rule, because it runs inside the sender's code, which may catch the error.
+   */
   addRule(rule: Rule): () => void {
     this.#rules.add(rule)
     return () => this.#rules.delete(rule)

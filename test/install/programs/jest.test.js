@@ -4,9 +4,11 @@ const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { Membership } = require('rollcall')
 const { Cluster } = require('rollcall/sim')
+const { testAssertions } = require('./assertions.cjs')
 const { smoke } = require('./smoke.cjs')
 
 test('smoke', () => smoke(Membership, Cluster))
+testAssertions(Cluster, { test, expect, mock: jest.fn })
 
 // Jest runs a test in its own context, in which the errors of Node.js aren't instances of `Error`. Each of these tests
 // needs rollcall to read the code of such an error.
