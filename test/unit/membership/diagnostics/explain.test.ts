@@ -110,7 +110,7 @@ describe('explain', () => {
       { kind: 'confirmed', by: '', confirmations: 2, endsInMs: 3000 },
     ],
     [
-      'm4 confirmed the suspicion: it has no time left to refute',
+      'm4 confirmed the suspicion: the suspect has no time left to refute',
       { kind: 'confirmed', by: 'm4', confirmations: 2, endsInMs: 0 },
     ],
     ['it refuted the suspicion (incarnation 2)', { kind: 'refuted', incarnation: 2 }],
