@@ -1,6 +1,7 @@
 // A test with a mistake in it must fail with a clear error, instead of passing or hanging (docs/guide/testing.md).
 // test/install has the assertions of the real Jest and Vitest, and test/slow/sim/stopped-time.test.ts the long loops.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { type Membership, OptionsError, StorageError, TimeoutError } from '../../../src/index.ts'
 import { Cluster, type ClusterOptions, type ServiceSetup, SimulationError } from '../../../src/sim/index.ts'
@@ -119,6 +120,30 @@ describe('an error in a callback', () => {
     )
   })
 
+  it('fails the wait that it ends if it comes from an async action', async () => {
+    const sim = await settled(1)
+    let hasRun = false
+    sim.at(sim.now + 10, async () => {
+      hasRun = true
+      assert.fail('two owners')
+    })
+    await assert.rejects(
+      sim.until(() => hasRun, { everyMs: 0 }),
+      /two owners/,
+    )
+  })
+
+  it('fails close if it comes from the cleanup of a task, a step later', async () => {
+    const sim = await settled(1)
+    sim.member('m-1').whileOwner('job', async (signal) => {
+      await once(signal, 'abort')
+      await sim.sleep(0)
+      assert.fail('no cleanup')
+    })
+    await sim.run(2000)
+    await assert.rejects(sim.close(), /no cleanup/)
+  })
+
   it('fails close too, in case the test has mistaken it for the error that it expected', async () => {
     const sim = await settled(2)
     sim.member('m-2').onMessage('save', () => assert.fail('two owners'))
@@ -172,6 +197,21 @@ describe('a check of the owners after every step', () => {
       assert.deepEqual(await split(where), { mostOwners: 2, events })
     })
   }
+
+  it('still follows a step that a check has scheduled for a later time', async () => {
+    await using sim = await settled(1)
+    const startedAt = sim.now
+    let dueAt: number | undefined
+    const isDue = (): boolean => {
+      if (dueAt === undefined && sim.now > startedAt) {
+        dueAt = sim.now + 0.001
+        sim.at(dueAt, () => {})
+      }
+      return dueAt !== undefined && sim.now >= dueAt
+    }
+    await sim.until(isDue, { everyMs: 0 })
+    assert.equal(sim.now, dueAt)
+  })
 
   it("doesn't make a later `until` advance the time if its condition is already true", async () => {
     const afterStep = (name: string): unknown => sim.member(name).isOwner('job')
