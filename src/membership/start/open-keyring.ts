@@ -13,11 +13,12 @@ const trace = tracer('keys')
  * @throws StorageError if the file is invalid or inaccessible, or if it's missing and there's no `initial`
  */
 export async function openKeyring(
-  storage: Pick<Storage, 'readFile' | 'replaceFile'>,
+  storage: Pick<Storage, 'readFile' | 'replaceFile' | 'realPath'>,
   path: string,
   initial: Keyring | undefined,
 ): Promise<Keyring> {
-  const read = () => storage.readFile(path, MAX_KEYRING_FILE_BYTES)
+  // `realPath` refuses a FIFO. Opening one would block a thread until something writes to it, even in `process.exit`.
+  const read = async () => storage.readFile(await storage.realPath(path), MAX_KEYRING_FILE_BYTES)
   const bytes = await orStorageError(path, "can't read the keyring file", read)
   if (bytes !== undefined) return parseKeyring(path, bytes)
 
