@@ -51,6 +51,10 @@ export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnaps
     const message = `skipped ${skipped.length} invalid line(s) in the snapshot, starting at line ${skipped[0]}`
     warnings.push({ code: 'message-invalid', message })
   }
+  if (snapshot.hasIncompleteLine) {
+    const message = "skipped the last line of the snapshot, because it doesn't end in a newline and may be incomplete"
+    warnings.push({ code: 'storage-failed', message })
+  }
 
   // rollcall writes the member's name into its snapshots. So if this snapshot has a name, a rollcall process used it.
   const isFromPreviousProcess = snapshot.name !== NO_NAME
