@@ -43,7 +43,7 @@ it('members with a name join and leave in a sandbox, also after the time of day 
 
 it('a member asks for a name if a sandbox hides the hostname', () => {
   assert.throws(
-    () => new Membership(),
+    () => new Membership({ bind: '127.0.0.1:0' }),
     (error) =>
       error instanceof OptionsError && error.option === 'name' && /hostname returned EPERM/.test(error.message),
   )

@@ -96,19 +96,35 @@ it('no error class, warning or trace shows a secret key', async () => {
   }
 })
 
+it("the result of keyring.list() doesn't show a secret key, but code can read them", async () => {
+  await using cluster = new Cluster({ seed: 1, options: { secretKey: [KEY_32, KEY_16] } })
+  await cluster.start(2)
+  await cluster.settle()
+
+  const result = await cluster.finish(cluster.member('m-1').keyring.list())
+  logEveryWay(result)
+  log('%o %j', result, { ...result })
+  assert.match(lines.join(), /responded: 2/)
+  assert.deepEqual(Object.fromEntries(result.keys), { [KEY_32]: 2, [KEY_16]: 2 })
+  assert.deepEqual(Object.fromEntries(result.primaryKeys), { [KEY_32]: 2 })
+})
+
 it("a hash in a file name isn't taken for a secret key", () => {
-  assert.doesNotThrow(() => new Membership({ snapshotPath: '/data/node-1B2M2Y8AsgTpgAmY7PhCfg==.snap' }))
+  assert.doesNotThrow(
+    () => new Membership({ secretKey: false, snapshotPath: '/data/node-1B2M2Y8AsgTpgAmY7PhCfg==.snap' }),
+  )
 })
 
 it("an error doesn't show a secret key that's malformed, or in the wrong option or argument", async () => {
-  const { keyring } = new Membership()
-  for (const key of [KEY_16, KEY_24, KEY_32]) {
+  const { keyring } = new Membership({ bind: '127.0.0.1:0' })
+  const urlSafeKeys = [KEY_16, KEY_24, KEY_32].map((key) => Buffer.from(key, 'base64').toString('base64url'))
+  for (const key of [KEY_16, KEY_24, KEY_32, ...urlSafeKeys]) {
     for (const options of [
       key,
       JSON.stringify({ secretKey: key }),
       [{ secretKey: key }],
       { secretkey: key },
-      { secretKey: `${key},${key}` },
+      { secretKey: `${key};${key}` },
       { secretKey: [{ key }] },
       { secretKey: Buffer.from(key, 'base64').subarray(0, 15) },
       { verifyIncoming: key },
@@ -124,7 +140,7 @@ it("an error doesn't show a secret key that's malformed, or in the wrong option 
 it("a secret key isn't taken for a path or a seed", async () => {
   const cluster = new Cluster({ seed: 1 })
   await cluster.start(1)
-  for (const key of [KEY_16, KEY_32, `["${KEY_32}"]`]) {
+  for (const key of [KEY_16, KEY_32, `["${KEY_32}"]`, KEY_32.replace('+', '-')]) {
     logEveryWay(await cluster.finish(errorOf(() => cluster.member('m-1').join(key))))
     logEveryWay(await errorOf(() => new Membership({ keyringPath: key })))
   }

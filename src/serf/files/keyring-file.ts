@@ -15,7 +15,7 @@ export function parseKeyringFile(bytes: Uint8Array): Keyring {
   try {
     return new Keyring(keys.map((key, index) => parseKey(key, `entry ${index}`)))
   } catch (error) {
-    if (error instanceof OptionsError) throw new DecodeError(`${error.option}: ${error.limit}`)
+    if (error instanceof OptionsError) throw new DecodeError(error.message)
     throw error
   }
 }
@@ -30,7 +30,7 @@ function parseList(bytes: Uint8Array): readonly string[] {
     list = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch {
     // We drop the JSON parser's error, because it quotes the file, which can contain secret keys.
-    throw new DecodeError("it isn't valid JSON")
+    throw new DecodeError(`it isn't valid JSON. Save it as UTF-8, not UTF-16, in the form ["key", "key"]`)
   }
 
   if (!Array.isArray(list) || list.some((key) => typeof key !== 'string')) {

@@ -117,11 +117,12 @@ describe('watch', () => {
   })
 
   it('throws for a filter that could never match, and for a missing listener', () => {
-    const watch = (filter: unknown) => () => new Membership().watch(filter as MemberFilter, () => {})
+    const watch = (filter: unknown) => () =>
+      new Membership({ bind: '127.0.0.1:0' }).watch(filter as MemberFilter, () => {})
     assert.throws(watch({ tags: { ready: 'no' } }), { option: 'tags.ready', message: /isReady/ })
     assert.throws(watch({ ready: 'yes' }), { option: 'ready' })
     assert.throws(watch({ state: 'dead' }), { option: 'state', message: /ready: 'all'/ })
-    assert.throws(() => new Membership().watch({}, undefined as never), { option: 'listener' })
+    assert.throws(() => new Membership({ bind: '127.0.0.1:0' }).watch({}, undefined as never), { option: 'listener' })
   })
 })
 

@@ -208,7 +208,7 @@ describe('sim/simulation', () => {
   })
 
   it('rejects invalid options', () => {
-    for (const seed of [-1, 1.5, 2 ** 32, Number.NaN, '1', undefined])
+    for (const seed of [-1, 1.5, 2 ** 32, Number.NaN, 'one', undefined])
       assert.throws(() => new Simulation({ seed: seed as number }), {
         code: 'ERR_OPTIONS',
         option: 'seed',

@@ -264,11 +264,16 @@ describe('parseCidr', () => {
     }
   })
 
+  it('takes an IP address as a range of one', () => {
+    assert.deepEqual(parseCidr('10.0.0.1'), parseCidr('10.0.0.1/32'))
+    assert.deepEqual(parseCidr('::ffff:10.0.0.1'), parseCidr('10.0.0.1/32'))
+    assert.deepEqual(parseCidr('fd00::1'), parseCidr('fd00::1/128'))
+  })
+
   it('rejects any other text', () => {
     for (const text of [
       '',
       '/',
-      '10.0.0.0',
       '10.0.0.0/',
       '10.0.0.0/33',
       '10.0.0.0/-1',

@@ -47,7 +47,7 @@ async function untyped(cluster: Membership): Promise<void> {
 }
 
 test('a typed instance is an ordinary one', () => {
-  const cluster: Membership = new Membership<Messages>()
+  const cluster: Membership = new Membership<Messages>({ bind: '127.0.0.1:0' })
   assert.deepEqual([cluster.size, typeof typed, typeof untyped], [0, 'function', 'function'])
 })
 
@@ -60,5 +60,5 @@ test('comparing the code narrows an error, and the name narrows a member event',
   const onJoin = (_event: MemberEvent<'member-join'>): void => {}
   const onAny = (_event: MemberEvent): void => {}
   // @ts-expect-error another event
-  new Membership().on('member-join', onJoin).on('member-left', onAny).on('member-left', onJoin)
+  new Membership({ bind: '127.0.0.1:0' }).on('member-join', onJoin).on('member-left', onAny).on('member-left', onJoin)
 })

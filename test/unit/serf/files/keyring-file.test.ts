@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import { utf8 } from '../../../../src/base/bytes.ts'
 import { DecodeError } from '../../../../src/base/errors.ts'
 import { formatKeyringFile, MAX_KEYRING_FILE_BYTES, parseKeyringFile } from '../../../../src/serf/files/keyring-file.ts'
+import { MAX_KEYS } from '../../../../src/wire/layers/keyring.ts'
 
 const key = (number: number): Uint8Array => new Uint8Array(16).fill(number)
 const keys = fc.uniqueArray(
@@ -32,6 +34,18 @@ describe('a keyring file', () => {
     assert.deepEqual(parseKeyringFile(utf8(text)).keys, [key(1)])
   })
 
+  it('can have CRLF and a byte order mark, and in UTF-16 it gets an error that says so', () => {
+    const text = '\ufeff[\r\n  "AQEBAQEBAQEBAQEBAQEBAQ==" \r\n]\r\n'
+    assert.deepEqual(parseKeyringFile(utf8(text)).keys, [key(1)])
+    assert.throws(() => parseKeyringFile(Buffer.from(text, 'utf16le')), /Save it as UTF-8, not UTF-16/)
+  })
+
+  it('has room for as many keys as a user can set, and opens with more than that', () => {
+    const many = (length: number) => Array.from({ length }, () => new Uint8Array(randomBytes(32)))
+    assert.ok(formatKeyringFile(many(MAX_KEYS)).length <= MAX_KEYRING_FILE_BYTES)
+    assert.equal(parseKeyringFile(formatKeyringFile(many(MAX_KEYS + 1))).keys.length, MAX_KEYS + 1)
+  })
+
   const SECRET = 'c2VjcmV0LXNlY3JldC1zZWM='
   for (const [what, text, problem] of [
     ['nothing', '', /isn't valid JSON/],
@@ -40,8 +54,9 @@ describe('a keyring file', () => {
     ['null', 'null', /isn't an array of base64 keys/],
     ['an empty list', '[]', /no keys/],
     ['numbers', '[1, 2]', /isn't an array of base64 keys/],
-    ['invalid base64', `["${SECRET}!"]`, /entry 0: must be standard base64/],
-    ['a key of the wrong size', `["AQEBAQEBAQEBAQEBAQEBAQ==", "${SECRET}"]`, /entry 1: key size must be/],
+    ['invalid base64', `["${SECRET}!"]`, /entry 0 must be base64/],
+    ['a key of the wrong size', `["AQEBAQEBAQEBAQEBAQEBAQ==", "${SECRET}"]`, /entry 1 is 17 bytes: key size must be/],
+    ['a key in hex', `["${'ab'.repeat(32)}"]`, /entry 0 .*hex digits/],
   ] as const) {
     it(`with ${what} causes an error that does not contain a key`, () => {
       assert.throws(

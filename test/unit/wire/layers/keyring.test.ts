@@ -87,14 +87,56 @@ describe('keys as text', () => {
 
   test('invalid base64 and a key of another size are rejected, and the error does not contain the key', () => {
     const good = formatKey(keyOf(0xfb)) // has `+` and `/`
-    const unpadded = good.slice(0, -2)
-    for (const text of ['', unpadded, good.replaceAll('+', '-'), `${good.slice(0, -3)}5==`, 'p6en', '*'.repeat(24)]) {
+    for (const text of [
+      '',
+      good.slice(0, -3),
+      `${good}=`,
+      `${good.slice(0, 8)} ${good.slice(8)}`,
+      `${good.slice(0, -3)}5==`,
+      'p6en',
+      '*'.repeat(24),
+    ]) {
       const error = refusal(() => parseKey(text, 'secretKey'))
       assert.equal(error.option, 'secretKey')
       for (const shown of [error.message, String(error.value)])
         assert.ok(text.length < 4 || !shown.includes(text.trim().slice(0, 20)), shown)
     }
     assert.equal(refusal(() => parseKey(keyOf(1, 17), 'keyring')).option, 'keyring')
+  })
+
+  test('base64url and base64 without padding give the same key', () => {
+    const keys = fc.constantFrom(16, 24, 32).chain((size) => fc.uint8Array({ minLength: size, maxLength: size }))
+    fc.assert(
+      fc.property(keys, (key) => {
+        const padded = formatKey(key)
+        const paddedUrl = padded.replaceAll('+', '-').replaceAll('/', '_')
+        for (const text of [padded.replaceAll('=', ''), paddedUrl, Buffer.from(key).toString('base64url')]) {
+          assert.deepEqual(parseKey(`${text}\r\n`, 'secretKey'), key)
+        }
+      }),
+    )
+  })
+
+  test('32 hex digits are base64 too, and text of 32 bytes is a key', () => {
+    const digits = '0123456789abcdef'.repeat(2)
+    assert.deepEqual(parseKey(digits, 'secretKey'), new Uint8Array(Buffer.from(digits, 'base64')))
+    assert.deepEqual(parseKey(Buffer.from(digits), 'secretKey'), new Uint8Array(Buffer.from(digits)))
+  })
+
+  test('the error names hex digits, quotes, a text file that was read as bytes, and the string false', () => {
+    const text = formatKey(keyOf(0xfb, 32))
+    for (const [given, advice] of [
+      ['fb'.repeat(32), /hex digits/],
+      ['FB'.repeat(24), /hex digits/],
+      [`0x${'fb'.repeat(32)}`, /hex digits/],
+      [`"${text}"`, /quotes/],
+      [`'${text}'\n`, /quotes/],
+      [Buffer.from(`${text}\n`), /text file that was read as bytes/],
+      ['false', /only the value false/],
+      [keyOf(0xfb, 45), /16, 24 or 32 bytes$/],
+    ] as const) {
+      assert.match(refusal(() => parseKey(given, 'secretKey')).message, advice)
+    }
   })
 
   test('the error for a password names the command that creates a key', () => {
