@@ -30,7 +30,8 @@ function parseList(bytes: Uint8Array): readonly string[] {
     list = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch {
     // We drop the JSON parser's error, because it quotes the file, which can contain secret keys.
-    throw new DecodeError(`it isn't valid JSON. Save it as UTF-8, not UTF-16, in the form ["key", "key"]`)
+    const form = 'It must hold only a list like ["key", "key"], without comments or a trailing comma'
+    throw new DecodeError(`it isn't valid JSON. ${form}. Save it as UTF-8, not UTF-16`)
   }
 
   if (!Array.isArray(list) || list.some((key) => typeof key !== 'string')) {
