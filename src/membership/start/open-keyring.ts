@@ -17,8 +17,9 @@ export async function openKeyring(
   path: string,
   initial: Keyring | undefined,
 ): Promise<Keyring> {
-  // `realPath` refuses a FIFO. Opening one would block a thread until something writes to it, even in `process.exit`.
-  const read = async () => storage.readFile(await storage.realPath(path), MAX_KEYRING_FILE_BYTES)
+  // We call `realPath` only because it refuses a FIFO. Opening one would block a thread until something writes to it,
+  // even in `process.exit`. We then read `path` itself, because `--permission` may not allow a symlink's target.
+  const read = () => storage.realPath(path).then(() => storage.readFile(path, MAX_KEYRING_FILE_BYTES))
   const bytes = await orStorageError(path, "can't read the keyring file", read)
   if (bytes !== undefined) return parseKeyring(path, bytes)
 
