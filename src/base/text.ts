@@ -13,15 +13,8 @@ const SEPARATE_KEY = new RegExp(`(?<![_.-])${PADDED_KEY.source}(?![.-])`, 'i')
 /** Matches 24 bytes in base64. They have no padding, so a path or a name of 32 characters can match too. */
 const UNPADDED_KEY = /(?<![\w+/.-])[a-z\d+/]{32}(?![\w+/.-])/i
 
-/**
- * Matches the other forms that a key can have: base64url, and base64 without its padding. Many hostnames have such a
- * length too, so it takes both upper and lower case to match.
- */
-const MIXED_CASE_KEY =
-  /(?<![\w+/.-])(?=[\w+/-]*[a-z])(?=[\w+/-]*[A-Z])(?:[\w+/-]{22}|[\w+/-]{32}|[\w+/-]{43})(?![\w+/.-])/
-
-/** Matches a text that's nothing but 16 or 32 bytes in base64url with padding. */
-const PADDED_URL_KEY = /^\s*(?:[\w-]{22}==|[\w-]{43}=)\s*$/
+/** Matches a word as long as a key of 16, 24 or 32 bytes, in base64 or base64url, with or without padding. */
+const KEY_SIZED_WORD = /(?<![\w+/.-])(?:[\w+/-]{22}(?:==)?|[\w+/-]{32}|[\w+/-]{43}=?)(?![\w+/.=-])/g
 
 /** Replaces each unprintable character with its code, as `\u{...}`. */
 export function printable(text: string): string {
@@ -46,10 +39,19 @@ export function printableJson(value: object): string {
  * Base64 that's part of a longer name, as in `node-<hash>.snap`, doesn't count.
  */
 export function containsSecretKey(text: string): boolean {
-  return SEPARATE_KEY.test(text) || PADDED_URL_KEY.test(text)
+  return SEPARATE_KEY.test(text) || keyLikeWords(text).some((word) => word.length >= 43 || word.endsWith('='))
 }
 
 /** Returns true if the text contains anything in the form of a secret key. Use this to decide what not to print. */
 export function mayContainSecretKey(text: string): boolean {
-  return PADDED_KEY.test(text) || UNPADDED_KEY.test(text) || MIXED_CASE_KEY.test(text)
+  return PADDED_KEY.test(text) || UNPADDED_KEY.test(text) || keyLikeWords(text).length > 0
+}
+
+/**
+ * Finds keys in base64url or without padding. Paths and hostnames can have the same length and characters, so we also
+ * count the capital letters: about two in five of a key's characters are capitals, and we ask for one in six.
+ */
+function keyLikeWords(text: string): string[] {
+  const words = text.match(KEY_SIZED_WORD) ?? []
+  return words.filter((word) => /[a-z]/.test(word) && word.replace(/[^A-Z]/g, '').length >= word.length / 6)
 }

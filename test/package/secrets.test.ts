@@ -140,11 +140,29 @@ it("an error doesn't show a secret key that's malformed, or in the wrong option 
 it("a secret key isn't taken for a path or a seed", async () => {
   const cluster = new Cluster({ seed: 1 })
   await cluster.start(1)
-  for (const key of [KEY_16, KEY_32, `["${KEY_32}"]`, KEY_32.replace('+', '-')]) {
+  for (const key of [
+    KEY_16,
+    KEY_32,
+    `["${KEY_32}"]`,
+    KEY_16.replace('+', '-'),
+    KEY_32.slice(0, -1),
+    `${KEY_32.replace('+', '-')}:7946`,
+  ]) {
     logEveryWay(await cluster.finish(errorOf(() => cluster.member('m-1').join(key))))
     logEveryWay(await errorOf(() => new Membership({ keyringPath: key })))
   }
   await cluster.close()
+})
+
+it('a path or a hostname as long as a key is still accepted, and shown in errors', async () => {
+  for (const path of [
+    '/Users/alice/keys/prod',
+    '/Users/Alice/Library/Application_Support/db',
+    'WEB-PRODUCTION-EU-0001',
+  ]) {
+    assert.doesNotThrow(() => new Membership({ keyringPath: path }))
+    assert.ok((await errorOf(() => new Membership({ keyringPath: `${path} ` }))).message.includes(path))
+  }
 })
 
 it("the command doesn't print a secret key that's malformed, or in the wrong argument", async () => {
