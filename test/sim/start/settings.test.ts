@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
-import { Membership, type MembershipOptions } from '../../../src/index.ts'
+import { JoinError, Membership, type MembershipOptions } from '../../../src/index.ts'
+import { seedFailure } from '../../../src/membership/join/seeds.ts'
 import { OPTIONS, resolveOptions } from '../../../src/membership/options.ts'
 import { ips, scenario } from '../join/support.ts'
 
@@ -130,6 +131,12 @@ describe('a cluster', () => {
     }
   })
 
+  scenario('responds to a query whose pattern for role has a newline', async (world) => {
+    const [one] = await world.deploy('web', ips(0, 2), { tags: { role: 'web\n' } })
+    const query = one!.serf.query('uptime', '', { ack: true, tagPatterns: { role: 'web\n' } })
+    assert.equal((await world.finish(query.acks.collect())).length, 2)
+  })
+
   scenario('sees a number in setTags as text, and an unset tag as removed', async (world) => {
     const [one, two] = await world.deploy('web', ips(0, 2), { tags: { role: 'web', zone: 'a', rack: 'b' } })
     await world.finish(one!.setTags({ port: 3000, zone: undefined, role: '' }))
@@ -165,9 +172,10 @@ describe('a cluster', () => {
 describe('a failed join', () => {
   scenario('suggests brackets for an IPv6 seed that seems to end in a port', async (world) => {
     const pod = world.add('fd00::2', { bind: '[fd00::2]:7946' })
-    await world.finish(pod.join('fd00::1:7946'))
+    await world.finish(pod.join('fd00::1:7946, [fd00::5:1234]:7000'))
     await world.run(30_000)
     assert.match(pod.warnings.join(), /add brackets: \[fd00::1\]:7946/)
+    assert.doesNotMatch(pod.warnings.join(), /If 1234 is the port/)
   })
 
   scenario('names ten seeds in its message, and has them all in failures', async (world) => {
@@ -182,6 +190,12 @@ describe('a failed join', () => {
     assert.equal(error.failures.length, 250)
     assert.equal(error.message.match(/10\.1\.0\./g).length, 10)
     assert.match(error.message, /and 240 more$/)
+  })
+
+  it('names a seed that rejected it, however many others failed first', () => {
+    const down = ips(1, 20).map((ip) => seedFailure(ip, 'port-closed', new Error('refused')))
+    const { message } = new JoinError([...down, seedFailure('10.2.0.1', 'rejected', new Error('wrong key'))])
+    assert.match(message, /10\.2\.0\.1: wrong key.*and 11 more$/)
   })
 })
 
