@@ -2,8 +2,8 @@
 //
 //   await cluster.join(mdnsSeeds(cluster, 'web'))
 //
-// Anyone on the LAN can respond, so set `secretKey`. If multicast is blocked, each member runs alone. IPv4 only.
-// Needs the package multicast-dns.
+// Anyone on the LAN can respond, so never use `secretKey: false`. If multicast is blocked, each member runs alone.
+// IPv4 only. Needs the package multicast-dns.
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { BlockList } from 'node:net'

@@ -40,7 +40,14 @@ export const sim = new Cluster({
 
 const program = document.querySelector('#program').textContent
 /** Runs the program shown on the page. */
-const runProgram = new Function('Membership', 'addresses', 'setInterval', 'runJob', `(async () => {${program}})()`)
+const runProgram = new Function(
+  'Membership',
+  'process',
+  'addresses',
+  'setInterval',
+  'runJob',
+  `(async () => {${program}})()`,
+)
 
 function startInstance({ name, membership, clock }) {
   for (const suffix of MEMBER_EVENTS) {
@@ -60,7 +67,7 @@ function startInstance({ name, membership, clock }) {
     owners.add(name)
     runs[currentSecond()] = [...(runs[currentSecond()] ?? []), name]
   }
-  runProgram(Membership, sim.names, setInterval, runJob)
+  runProgram(Membership, { env: {} }, sim.names, setInterval, runJob)
 }
 
 export function currentSecond() {

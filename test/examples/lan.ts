@@ -92,7 +92,7 @@ export class Lan {
     return started
   }
 
-  /** Starts a program from `saveProgram`. It has a secret key, unless `options` sets `secretKey` to `undefined`. */
+  /** Starts a program from `saveProgram`. It has a secret key, unless `options` sets `secretKey` to `false`. */
   startMember(number: number, program: string, options: object = {}, env: NodeJS.ProcessEnv = {}): LanProcess {
     const OPTIONS = JSON.stringify({ name: `m-${this.#processes.length + 1}`, secretKey: SECRET_KEY, ...options })
     return this.start(number, [process.execPath, program], { OPTIONS, ...env })

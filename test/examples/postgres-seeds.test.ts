@@ -216,7 +216,7 @@ describe('postgresSeeds', { skip: await lacksNamespaces(), concurrency: 3 }, () 
 
   it("without a secret key, members join although their machines' public addresses change", LIMIT, async (t) => {
     const { lan, start } = await setUp(t, 2)
-    const options = { secretKey: undefined }
+    const options = { secretKey: false }
     for (const machine of [1, 2]) await lan.shell(machine, `ip address add 203.0.113.${machine}/24 dev eth0`)
     const earlier = start(1, options)
     await untilOneCluster([earlier])
