@@ -116,7 +116,7 @@ async function testProgram(t: TestContext, folder: string, documented: Documente
 
 async function testInFramework(t: TestContext, folder: string): Promise<void> {
   const source = codeIn('recipes/frameworks.md#If the framework starts the server', 'ts', {
-    'Membership({': "Membership({ bind: '127.0.0.1:0',",
+    'secretKey: process.env.CLUSTER_KEY': "bind: '127.0.0.1:0'",
     "['10.0.0.2', '10.0.0.3']": '[seed]',
   })
   const program = transformSync(source, { loader: 'ts' }).code
@@ -150,7 +150,7 @@ function testOutcome(t: TestContext, folder: string, title: string, program: str
 function documentedPrograms(): Documented[] {
   const readme = codeIn('../README.md', 'ts', { '7946-7977': '0', "['127.0.0.1']": '[seed]' })
   const guide = codeIn('guide/graceful-shutdown.md', 'ts', {
-    'Membership({': "Membership({ bind: '127.0.0.1:0',",
+    'secretKey: process.env.CLUSTER_KEY': "bind: '127.0.0.1:0'",
     "['10.0.0.2', '10.0.0.3']": '[seed]',
     'listen(3000)': "listen(0, '127.0.0.1')",
   })

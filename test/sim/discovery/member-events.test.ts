@@ -203,7 +203,7 @@ for (const close of ['leave', 'destroy'] as const) {
 /** Adds the program's listeners to a member, and returns the set of its open sockets. */
 function runGuideProgram(member: Membership): ReadonlySet<unknown> {
   const source = codeIn('guide/membership.md#Member events', 'ts', {
-    'new Membership()': 'simulated',
+    'new Membership({ secretKey: process.env.CLUSTER_KEY })': 'simulated',
     "await cluster.join(['10.0.0.2', '10.0.0.3'])": '',
   })
   const { code } = transformSync(source, { loader: 'ts', format: 'cjs' })
