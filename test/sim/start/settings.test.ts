@@ -131,6 +131,21 @@ describe('a cluster', () => {
     }
   })
 
+  scenario('runs a task for members without a tag only on those, beside a task for all members', async (world) => {
+    const pods = [world.add('10.0.0.1', { tags: { zone: 'a' } }), world.add('10.0.0.2')] as const
+    const started: string[] = []
+    for (const pod of pods) {
+      pod.whileOwner('everywhere', () => new Promise(() => {}), { tags: {} })
+      for (const job of JOBS) {
+        const task = () => new Promise(() => started.push(pod.local.host))
+        pod.whileOwner(job, task, { tags: { zone: undefined } })
+      }
+    }
+    await world.finish(Promise.all(pods.map((pod) => pod.join('10.0.0.1,10.0.0.2'))))
+    await world.run(5000)
+    assert.deepEqual(started, new Array(JOBS.length).fill('10.0.0.2'))
+  })
+
   scenario('responds to a query whose pattern for role has a newline', async (world) => {
     const [one] = await world.deploy('web', ips(0, 2), { tags: { role: 'web\n' } })
     const query = one!.serf.query('uptime', '', { ack: true, tagPatterns: { role: 'web\n' } })
