@@ -39,7 +39,9 @@ export function printableJson(value: object): string {
  * Base64 that's part of a longer name, as in `node-<hash>.snap`, doesn't count.
  */
 export function containsSecretKey(text: string): boolean {
-  return SEPARATE_KEY.test(text) || keyLikeWords(text).some((word) => word.length >= 43 || word.endsWith('='))
+  // Without padding, a word could be a name or a path. So it must be a key of 32 bytes, and no absolute path.
+  const isKey = (word: string): boolean => word.endsWith('=') || (word.length === 43 && !word.startsWith('/'))
+  return SEPARATE_KEY.test(text) || keyLikeWords(text).some(isKey)
 }
 
 /** Returns true if the text contains anything in the form of a secret key. Use this to decide what not to print. */

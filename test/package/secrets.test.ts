@@ -155,6 +155,7 @@ it("a secret key isn't taken for a path or a seed", async () => {
 })
 
 it('a path or a hostname as long as a key is still accepted, and shown in errors', async () => {
+  assert.doesNotThrow(() => new Membership({ keyringPath: '/Users/JohnDoe/Projects/MyAPI/Data/Keyring1' }))
   for (const path of [
     '/Users/alice/keys/prod',
     '/Users/Alice/Library/Application_Support/db',

@@ -132,6 +132,7 @@ describe('keys as text', () => {
       [`"${text}"`, /quotes/],
       [`'${text}'\n`, /quotes/],
       [Buffer.from(`${text}\n`), /text file that was read as bytes/],
+      [`${text} ${text}`, /commas/],
       ['false', /only the value false/],
       [keyOf(0xfb, 45), /16, 24 or 32 bytes$/],
     ] as const) {
