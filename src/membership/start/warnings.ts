@@ -53,7 +53,7 @@ export function snapshotWarnings(options: ResolvedOptions, snapshot: OpenedSnaps
   }
   if (snapshot.hasIncompleteLine) {
     const message = "skipped the last line of the snapshot, because it doesn't end in a newline and may be incomplete"
-    warnings.push({ code: 'storage-failed', message })
+    warnings.push({ code: 'message-invalid', message })
   }
 
   // rollcall writes the member's name into its snapshots. So if this snapshot has a name, a rollcall process used it.

@@ -282,7 +282,7 @@ describe('a disk that fails', () => {
       await cluster.restart('m-2', { joins: false })
       await cluster.settle()
       await cluster.run(WRITTEN_MS)
-      assert.deepEqual(codesOf(cluster, 'm-2'), ['no-leave', 'storage-failed'])
+      assert.deepEqual(codesOf(cluster, 'm-2'), ['message-invalid', 'no-leave', 'storage-failed'])
       disk.fault = undefined
       await cluster.run(RETRIED_MS + WRITTEN_MS)
       assert.deepEqual(aliveIn(fileOf(cluster, 'm-2')), ['m-1', 'm-2', 'm-3'])
