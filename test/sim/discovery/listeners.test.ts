@@ -1,6 +1,7 @@
 // When listeners are called (docs/reference/events.md#guarantees).
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
+import type { Membership } from '../../../src/index.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 3 }
@@ -42,5 +43,123 @@ describe('events never nest', () => {
     }
     assert.throws(() => member.watch(fail), /from the listener/)
     assert.deepEqual(calls, ['watch', 'member-left'])
+  })
+})
+
+describe('a new member-join listener', () => {
+  /** Adds a listener, and returns the names that it hears of. */
+  function listen(member: Membership): string[] {
+    const heard: string[] = []
+    member.on('member-join', (event) => heard.push(event.member.name))
+    return heard
+  }
+
+  itForEachSeed('hears of the present peers at once, and then of later ones', setup, async (cluster) => {
+    await cluster.start(['a', 'b', 'c', 'crashed', 'left'])
+    await cluster.run(3000)
+    const member = cluster.member('a')
+    cluster.crash('crashed')
+    await cluster.leave('left')
+    await cluster.finish(cluster.member('b').setTags({ version: '2' }))
+    await cluster.until(() => member.size === 3 && member.member('b')?.tags.version === '2')
+
+    const earlier = listen(member)
+    const calls: unknown[] = []
+    const context = {}
+    member.addListener(
+      'member-join',
+      function (this: unknown, event) {
+        calls.push([this, event])
+      },
+      context,
+    )
+    const peers = member.members().filter(({ isSelf }) => !isSelf)
+    assert.deepEqual(
+      calls,
+      peers.map((peer) => [context, { type: 'member-join', member: peer }]),
+    )
+
+    await cluster.start(['d'])
+    await cluster.run(2000)
+    assert.deepEqual(earlier.toSorted(), ['b', 'c', 'd'])
+  })
+
+  itForEachSeed('has no gap and no duplicate, whenever it is added during churn', setup, async (cluster) => {
+    await cluster.start(4)
+    const member = cluster.member('m-1')
+    const random = cluster.simulation.random('churn')
+    const views: Set<string>[] = []
+    let depth = 0
+
+    const addView = () => {
+      if (views.length === 200) return
+      const view = new Set<string>()
+      views.push(view)
+      member.on('member-join', ({ member: { name } }) => {
+        assert.equal(depth, 0, 'the call is nested')
+        assert.ok(!view.has(name), `${name} joined twice`)
+        view.add(name)
+      })
+      member.on('member-dead', (event) => view.delete(event.member.name))
+      member.on('member-left', (event) => view.delete(event.member.name))
+    }
+    const addViewInListener = () => {
+      depth++
+      addView()
+      depth--
+    }
+    for (const type of ['member-join', 'member-dead', 'member-left', 'member-update'] as const) {
+      member.on(type, addViewInListener)
+    }
+    member.watch(addViewInListener)
+    member.serf.onQuery('add', addViewInListener)
+
+    for (let step = 0; step < 20; step++) {
+      const name = `m-${2 + random.below(3)}`
+      if (random.below(2) === 0) cluster.crash(name)
+      else await cluster.leave(name)
+      await cluster.run(random.below(2) * 300)
+      await cluster.restart(name)
+      await cluster.run(random.below(1500))
+      addView()
+      member.serf.query('add')
+    }
+    await cluster.run(20_000)
+
+    assert.ok(views.length > 60)
+    for (const view of views) assert.deepEqual([...view].sort(), ['m-2', 'm-3', 'm-4'])
+  })
+
+  for (const [how, remove] of Object.entries({
+    'off(listener)': (member: Membership, listener: () => void) => member.off('member-join', listener),
+    'off()': (member: Membership) => member.off('member-join'),
+    'removeAllListeners()': (member: Membership) => member.removeAllListeners('member-join'),
+  })) {
+    itForEachSeed(`hears of no more peers after ${how}`, { ...setup, seeds: 1, checked: 0 }, async (cluster) => {
+      await cluster.start(4)
+      await cluster.run(3000)
+      const member = cluster.member('m-1')
+      let calls = 0
+      const listener = () => {
+        calls++
+        remove(member, listener)
+      }
+      member.on('member-join', listener)
+      assert.equal(calls, 1)
+    })
+  }
+
+  itForEachSeed('waits for a new join with once, and hears nothing after closed', setup, async (cluster) => {
+    await cluster.start(3)
+    await cluster.run(3000)
+    const member = cluster.member('m-1')
+    const heard: string[] = []
+    member.once('member-join', (event) => heard.push(event.member.name))
+    await cluster.start(['new'])
+    await cluster.run(2000)
+    assert.deepEqual(heard, ['new'])
+
+    await cluster.finish(member.destroy())
+    assert.deepEqual(listen(member), [])
   })
 })

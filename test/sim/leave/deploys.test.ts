@@ -20,6 +20,7 @@ async function start(seed: number) {
     const types: string[] = []
     for (const type of ['join', 'left', 'dead'] as const)
       peer.on(`member-${type}`, ({ member }) => member.name === NAME && types.push(type))
+    types.length = 0 // the join of the running process
     return types
   })
   const startSuccessor = (): Pod => {
