@@ -11,6 +11,9 @@
 //      doesn't count toward the quorum. The check ends once each pinged peer has acked or is silent.
 //   4. We go on pinging the silent peers, a few at a time, until we have a majority again.
 //
+// A new member has its list from a seed, and that seed may be in a minority. So a member also runs a check when it has
+// joined, and counts no peer until that peer has acked.
+//
 // The check suspects nobody, and tells no peer what it has found.
 import type { SerfRecord } from '../../serf/members.ts'
 import type { Serf, SerfView } from '../../serf/serf.ts'
@@ -73,8 +76,11 @@ export class Quorum {
   #dueCount = 0
   /** Rounds run for as long as this has entries. Silent peers take their turns in the order of this map. */
   readonly #awaited = new Map<MemberRecord, AwaitedPeer>()
-  /** Whether a check is running, and if so, whether this member is without keys (see `ownershipDecided`). */
-  #check: 'none' | 'running' | 'running-without-keys' = 'none'
+  /**
+   * Whether a check is running, and if so, whether this member is without keys (see `ownershipDecided`). No peer counts
+   * until the first check has started.
+   */
+  #check: 'before-first' | 'none' | 'running' | 'running-without-keys' = 'before-first'
 
   constructor(context: Context) {
     this.#context = context
@@ -96,21 +102,31 @@ export class Quorum {
    * that, a member without keys counts only the peers that have acked, until the check ends.
    */
   ownershipDecided({ mayOwnKeys }: { readonly mayOwnKeys: boolean }): void {
-    if (this.#check !== 'none') this.#check = mayOwnKeys ? 'running' : 'running-without-keys'
+    const isRunning = this.#check === 'running' || this.#check === 'running-without-keys'
+    if (isRunning) this.#check = mayOwnKeys ? 'running' : 'running-without-keys'
+  }
+
+  /** Starts the first check, if it's time for that. Call this when this member has joined, and for each new peer. */
+  startFirstCheckIfDue(): void {
+    const { options, started } = this.#context
+    const serf = started()
+    if (options.expectedMembers === undefined || this.#check !== 'before-first' || serf.joinState !== 'joined') return
+
+    // A member that has started a cluster alone gets a seed's list only later, if it needs peers for its quorum.
+    if (!serf.hasPeers() && options.expectedMembers > 1) return
+
+    // Our peers already leave keys to us, so we ping them all at once.
+    this.#check = 'running-without-keys'
+    this.#startCheck(Number.POSITIVE_INFINITY)
   }
 
   /** Starts a check. Call this when one of this member's own probes has failed. */
-  startCheck(): void {
-    const { options, random, started } = this.#context
-    if (options.expectedMembers === undefined) return
+  probeFailed(): void {
+    // Without `expectedMembers`, the first check never starts.
+    if (this.#check === 'before-first') return
 
-    const peers = peersWithOwnRole(started().view)
-    this.#unchecked = new Set(random.shuffle(peers.filter((peer) => !this.#awaited.has(peer))))
     if (this.#check === 'none') this.#check = 'running'
-    this.#dueCount += CHECK_BATCH
-
-    const isRoundScheduled = this.#awaited.size > 0
-    if (!isRoundScheduled) this.#runRound()
+    this.#startCheck(CHECK_BATCH)
   }
 
   /**
@@ -124,6 +140,17 @@ export class Quorum {
 
     const awaited = this.#awaited.get(peer)
     if (awaited !== undefined) driver.command(() => awaited.ping.repeat(this.#awaited.size, this.#tcpTimeoutMs))
+  }
+
+  /** @param pingCount how many peers to start with */
+  #startCheck(pingCount: number): void {
+    const { random, started } = this.#context
+    const peers = peersWithOwnRole(started().view)
+    this.#unchecked = new Set(random.shuffle(peers.filter((peer) => !this.#awaited.has(peer))))
+    this.#dueCount += pingCount
+
+    const isRoundScheduled = this.#awaited.size > 0
+    if (!isRoundScheduled) this.#runRound()
   }
 
   /**
@@ -152,6 +179,7 @@ export class Quorum {
   }
 
   #isUnresponsive(peer: MemberRecord): boolean {
+    if (this.#check === 'before-first') return peer !== this.#context.started().swim.self
     if (this.#check !== 'running-without-keys') return this.#isSilent(peer)
     return this.#unchecked.has(peer) || this.#awaited.get(peer)?.ping.hasAcked === false
   }

@@ -3,7 +3,7 @@ import type { Cluster } from '../../../src/sim/cluster.ts'
 import type { Problem } from '../operations/problems.ts'
 import type { Change, Side } from './plans.ts'
 
-/** A worker of the minority owns no keys this long after the partition began, or after its own later start. */
+/** A worker of the minority owns no keys this long after the partition began. */
 const STOP_WITHIN = 15
 /** A join in the minority gives a stopped worker its keys back this soon, or not at all. We've measured up to 1.125. */
 const TAKE_BACK_WITHIN = 2
@@ -52,7 +52,7 @@ export class QuorumChecks {
   observe(name: string, side: Side, startedAt: number): void {
     const phase = startedAt === 0 ? 'owning' : 'starting'
     const received = { count: 0, at: startedAt }
-    const mayOwnUntil = startedAt + STOP_WITHIN
+    const mayOwnUntil = STOP_WITHIN
     this.#workers.set(name, { side, startedAt, phase, mayOwnUntil, received, isolatedAt: Number.NEGATIVE_INFINITY })
   }
 
@@ -91,7 +91,8 @@ export class QuorumChecks {
   #minorityOwns(name: string, worker: Worker, at: number): void {
     const detail = `${name}, after ${at} probe intervals`
 
-    if (worker.phase === 'starting') this.limits.add('a process that started in the minority owned keys at first')
+    if (worker.phase === 'starting')
+      this.#report('tasks that ran twice', 'a new process owned keys in the minority', detail)
 
     if (worker.phase === 'stopped') {
       const newcomer = this.#latestNewcomer

@@ -333,3 +333,54 @@ async function packetsOfBusiest(cluster: Cluster, ms: number): Promise<number> {
   await cluster.run(ms)
   return Math.max(...cluster.names.map((name, index) => sentBy(cluster, name).packets - before[index]!))
 }
+
+describe('a new member with expectedMembers', () => {
+  const setup = { file: import.meta.url, seeds: 2, checked: 0, options: { expectedMembers: 5 } }
+
+  for (const startsAlone of [false, true]) {
+    const title = `never owns keys in a minority${startsAlone ? ', also if it first started a cluster alone' : ''}`
+    itForEachSeed(title, setup, async (cluster) => {
+      await cluster.start(5)
+      await cluster.run(10_000)
+      cluster.partition([cluster.names.slice(0, 2), cluster.names.slice(2)])
+      cluster.crash('m-1')
+      await cluster.restart('m-1', { joins: false })
+
+      const member = cluster.member('m-1')
+      let hasOwned = false
+      const look = () => {
+        hasOwned ||= member.stats().ownsKeys
+      }
+      member.on('member-join', look)
+      if (startsAlone) await cluster.finish(member.join([]))
+      void member.join([cluster.address('m-2')])
+      await cluster.until(() => member.size === 5, { everyMs: 1 })
+      for (let step = 0; step < 200; step++) await cluster.run(100).then(look)
+      assert.equal(hasOwned, false)
+
+      cluster.heal()
+      await cluster.until(() => member.stats().ownsKeys, { withinMs: 60_000 })
+    })
+  }
+
+  itForEachSeed(
+    'owns keys when its join resolves, among more peers than one batch of pings',
+    setup,
+    async (cluster) => {
+      await cluster.start(12)
+      await cluster.run(5000)
+      await cluster.start(['new'])
+      assert.equal(cluster.member('new').stats().ownsKeys, true)
+    },
+  )
+
+  const alone = { ...setup, options: { expectedMembers: 1 } }
+  itForEachSeed('keeps its keys when its first peer joins, if it had a quorum alone', alone, async (cluster) => {
+    await cluster.start(1)
+    const member = cluster.member('m-1')
+    const owned: boolean[] = []
+    member.on('member-join', () => owned.push(member.stats().ownsKeys))
+    await cluster.start(['new'])
+    assert.deepEqual(owned, [true])
+  })
+})
