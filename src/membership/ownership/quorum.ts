@@ -163,8 +163,11 @@ export class Quorum {
     let responding = 0
     let unresponsive = 0
     const lost: SerfRecord[] = []
-    for (const record of state.members.records()) {
-      if (!mayBeRunning(record, now) || record.member.tags.role !== ownRole) continue
+    for (const record of state.members.failedAfter(now - LOST_MS)) {
+      if (record.member.tags.role === ownRole) lost.push(record)
+    }
+    for (const record of state.members.present()) {
+      if (record.status === 'leaving' || record.member.tags.role !== ownRole) continue
 
       if (!canOwn(state, record, now)) {
         lost.push(record)
@@ -289,11 +292,6 @@ function peersWithOwnRole(state: SerfView): MemberRecord[] {
   const ownRole = ownRoleOf(state)
   const peers = [...state.members.present()].filter(({ member }) => !member.isSelf && member.tags.role === ownRole)
   return peers.map(({ swim }) => swim)
-}
-
-/** Returns true if the member may be running, perhaps on the other side of a partition. */
-function mayBeRunning({ status, deadOrLeftAt }: SerfRecord, now: number): boolean {
-  return status === 'alive' || (status === 'failed' && now - deadOrLeftAt < LOST_MS)
 }
 
 /**

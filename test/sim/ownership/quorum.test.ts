@@ -1,7 +1,8 @@
 // The check with which a member finds out that it has lost its quorum (src/membership/ownership/quorum.ts).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { Cluster, SimMemberOptions } from '../../../src/sim/cluster.ts'
+import { serfOf } from '../../../src/membership/membership.ts'
+import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { partitionOf } from '../../explore/quorum/plans.ts'
 import { runPartition } from '../../explore/quorum/run.ts'
 import { decodePacket, type Ping } from '../../wire.ts'
@@ -383,4 +384,31 @@ describe('a new member with expectedMembers', () => {
     await cluster.start(['new'])
     assert.deepEqual(owned, [true])
   })
+})
+
+it("with expectedMembers, isOwner doesn't look at members that have left, or died over a minute ago", async (t) => {
+  const cluster = new Cluster({ seed: 1, options: (name) => (name === 'm-1' ? { expectedMembers: 1 } : {}) })
+  await cluster.start(3)
+  await cluster.leave('m-2')
+  cluster.crash('m-3')
+  await cluster.run(70_000)
+  const member = cluster.member('m-1')
+  assert.equal(member.isOwner('key'), true)
+
+  // Counting the reads shows the cost without a stopwatch.
+  const reads = ['m-2', 'm-3'].flatMap((name) => {
+    const record = serfOf(member)!.view.members.get(name)!
+    return (['status', 'deadOrLeftAt'] as const).map((field) => {
+      const value = record[field]
+      const get = t.mock.fn(() => value)
+      Object.defineProperty(record, field, { get })
+      return get.mock
+    })
+  })
+  assert.equal(member.isOwner('key'), true)
+  assert.deepEqual(
+    reads.map((read) => read.callCount()),
+    [0, 0, 0, 0],
+  )
+  await cluster.close()
 })
