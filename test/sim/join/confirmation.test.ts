@@ -74,15 +74,25 @@ describe('a member whose name the cluster lists at another address', () => {
     await world.finish(joining, { withinMs: 500 })
   })
 
+  /** Joins through a seed that lists the old process, and through a slower one that doesn't know that process. */
+  async function joinBothSeeds(world: World, pod: Pod) {
+    const [unaware] = (await world.deploy('other', ['10.0.0.3'])) as [Pod]
+    world.simulation.network.links.addRule(({ from }) => (from === OLD ? { delayMs: 300 } : 'pass'))
+    void world.block(unaware, 100)
+    await world.finish(pod.join([SEED, 'other'], REQUIRED))
+  }
+
+  scenario('closes although another seed, which is unaware of the old process, lists it', async (world) => {
+    const { pod } = await setUp(world)
+    await assert.rejects(joinBothSeeds(world, pod), { code: 'ERR_NAME_CONFLICT' })
+  })
+
   scenario(
-    'passes a required join if another seed lists it while it waits for an ack from the old process',
+    'passes a later join if another seed lists it while it waits for an ack from the old process',
     async (world) => {
       const { pod } = await setUp(world)
-      const [unaware] = (await world.deploy('other', ['10.0.0.3'])) as [Pod]
-      world.simulation.network.links.addRule(({ from }) => (from === OLD ? { delayMs: 300 } : 'pass'))
-      void world.block(unaware, 100)
-
-      await world.finish(pod.join([SEED, 'other'], REQUIRED))
+      await world.finish(pod.join([]))
+      await joinBothSeeds(world, pod)
       assert.equal(pod.isReady, true)
     },
   )

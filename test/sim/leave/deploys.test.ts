@@ -160,7 +160,7 @@ it("D-52: a newcomer doesn't add a crashed peer that only a seed that has left s
   }
 })
 
-it('members that are force-replaced together run tasks twice for a while, but not for good', async (t) => {
+it('members that are force-replaced together run no task twice', async () => {
   const overlapsMs: number[] = []
   for (const seed of seeds(3)) {
     const { world, pod, peers } = await start(seed)
@@ -203,8 +203,7 @@ it('members that are force-replaced together run tasks twice for a while, but no
     )
     overlapsMs.push(overlapMs)
   }
-  assert.ok(Math.max(...overlapsMs) > 0, 'known-issues.md no longer needs this limit')
-  t.diagnostic(`tasks ran twice for ${overlapsMs.join(', ')} ms`)
+  assert.equal(Math.max(...overlapsMs), 0)
 })
 
 it('a newcomer whose seeds are all leaving reports each of them as gone, but some only seconds later', async (t) => {

@@ -31,6 +31,24 @@ describe('another process with the name of this member', () => {
     }
   })
 
+  it("D-78: in its first join, this member heeds a seed's rejection until the other process has missed four pings", () => {
+    const made = listed()
+    made.delegate.hasBeenAccepted = false
+    made.effects()
+    made.pull(pushPull([row('m1', WireState.alive, 3, elsewhere)]))
+    const isListedByOther = (): boolean => {
+      made.receiveFrom(at(3), alive('m1', made.incarnation('m1') ?? 0))
+      return made.swim.isListed
+    }
+    assert.equal(isListedByOther(), false)
+
+    made.swim.claimName()
+    made.advanceTo(1100)
+    assert.equal(isListedByOther(), false)
+    made.advanceTo(1300)
+    assert.equal(isListedByOther(), true)
+  })
+
   it("a conflict during the join isn't reported if this member leaves within the 5 seconds", () => {
     const made = bench()
     made.pull(pushPull([row('m1', WireState.alive, 3, elsewhere)]))
