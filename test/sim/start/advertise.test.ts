@@ -46,6 +46,24 @@ describe('D-81: the advertised address', () => {
     await simulation.run(60_000)
     assert.deepEqual(log, [])
   })
+
+  it("is corrected if two members get each other's address", async () => {
+    const { simulation, machines, start } = setUp()
+    const pair = [await start('one'), await start('two')]
+    await simulation.finish(Promise.all(pair.map((member) => member.join(['10.0.0.1']))))
+    await simulation.run(20_000)
+
+    for (const [name, to] of [
+      ['one', '10.0.0.99'],
+      ['two', '10.0.0.1'],
+      ['one', '10.0.0.2'],
+    ] as const) {
+      simulation.network.move(machines.get(name) as Machine, ip(to))
+    }
+    await simulation.run(10_000)
+    for (const member of pair) assert.deepEqual(view(member), ['one alive 10.0.0.2:7946', 'two alive 10.0.0.1:7946'])
+    assert.equal(pair.filter((member) => member.isOwner('job')).length, 1)
+  })
 })
 
 describe('D-81: the warning address-shared', () => {
