@@ -130,6 +130,32 @@ describe('a new member-join listener', () => {
     for (const view of views) assert.deepEqual([...view].sort(), ['m-2', 'm-3', 'm-4'])
   })
 
+  itForEachSeed(
+    'added in a listener, hears of them after that listener, and before its events',
+    setup,
+    async (cluster) => {
+      await cluster.start(['a', 'b', 'c'])
+      await cluster.run(3000)
+      const member = cluster.member('a')
+      const calls: string[] = []
+      member.on('member-left', () => calls.push('left'))
+      member.once('member-dead', () => {
+        void member.forceLeave('c')
+        member.on('member-join', (event) => calls.push(event.member.name))
+        calls.push('dead')
+      })
+      member.once('owners-changed', () => {
+        member.on('member-join', (event) => calls.push(`again ${event.member.name}`))
+      })
+      await cluster.run(1000)
+      assert.deepEqual(calls.splice(0).sort(), ['again b', 'again c'])
+
+      cluster.crash('c')
+      await cluster.run(1000)
+      assert.deepEqual(calls, ['dead', 'b', 'left'])
+    },
+  )
+
   for (const [how, remove] of Object.entries({
     'off(listener)': (member: Membership, listener: () => void) => member.off('member-join', listener),
     'off()': (member: Membership) => member.off('member-join'),

@@ -1,6 +1,6 @@
 // Restarted seeds know no other member, so their peers have to find them (docs/deployment/finding-seeds.md).
 import assert from 'node:assert/strict'
-import { describe } from 'node:test'
+import { describe, mock } from 'node:test'
 import type { Seeds } from '../../../src/index.ts'
 import { ips, type Pod, scenario, type World } from './support.ts'
 
@@ -48,6 +48,20 @@ describe('after the last seed has stopped', () => {
     const first = await countDials(world, peers, 60_000)
     const second = await countDials(world, peers, 60_000)
     assert.ok(first > 500 && first < 700 && second < 45, `${first} and ${second} dials`)
+  })
+
+  scenario('the lookups slow down again as soon as it is back', async (world) => {
+    world.dns('seed', addresses.slice(0, 1))
+    const [seed, ...peers] = (await startFive(world, 'seed')) as [Pod, ...Pod[]]
+    await world.finish(seed.leave())
+    await world.run(2000)
+    await world.finish(world.add(seed.local.host).join('seed'))
+    await world.run(2000)
+
+    const lookups = peers.map(({ host }) => mock.method(host, 'resolve').mock)
+    await world.run(20_000)
+    const count = lookups.reduce((sum, one) => sum + one.callCount(), 0)
+    assert.ok(count > 0 && count < 15, `${count} lookups`)
   })
 
   scenario('a seeds function is called no more often', async (world) => {
