@@ -9,7 +9,11 @@ import { podIp, podName, podTags } from '../../production-values.ts'
 /** A member that has acked a ping, and lists `known` as alive. */
 function contacted(one: ListedMember, known: readonly ListedMember[]): Contacted {
   const list = new Map([one, ...known].map((member) => [member.name, member]))
-  return { member: one, udpMs: 1, tcp: Object.assign(list, { longDead: [], isSearching: false }) }
+  return {
+    member: one,
+    udpMs: 1,
+    tcp: Object.assign(list, { longDead: [], agents: new Set<string>(), isSearching: false }),
+  }
 }
 
 function listed(name: string, ip: string): ListedMember {
