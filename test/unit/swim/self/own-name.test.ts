@@ -31,7 +31,7 @@ describe('another process with the name of this member', () => {
     }
   })
 
-  it("D-78: in its first join, this member heeds a seed's rejection until the other process has missed four pings", () => {
+  it("D-78: in its first join, this member heeds a seed's rejection until the other process stops acking", () => {
     const made = listed()
     made.delegate.hasBeenAccepted = false
     made.effects()
@@ -42,11 +42,24 @@ describe('another process with the name of this member', () => {
     }
     assert.equal(isListedByOther(), false)
 
-    made.swim.claimName()
-    made.advanceTo(1100)
+    made.passTo(2000) // the other process acks
     assert.equal(isListedByOther(), false)
-    made.advanceTo(1300)
-    assert.equal(isListedByOther(), true)
+
+    made.advanceTo(2499)
+    assert.equal(made.swim.isListed, false)
+    const incarnation = made.incarnation('m1') ?? 0
+    made.advanceTo(2500)
+    assert.deepEqual([made.swim.isListed, made.incarnation('m1')], [true, incarnation + 1])
+  })
+
+  it('D-78: the seed that has rejected this member can take that back, but not another process on its machine', () => {
+    const made = bench()
+    made.delegate.hasBeenAccepted = false
+    made.pull(pushPull([row('m1', WireState.alive, 3, elsewhere)]))
+    made.receiveFrom(at(2, 7947), alive('m1', 4))
+    assert.equal(made.swim.isListed, false)
+    made.receiveFrom(at(2), alive('m1', 4))
+    assert.equal(made.swim.isListed, true)
   })
 
   it("a conflict during the join isn't reported if this member leaves within the 5 seconds", () => {
