@@ -6,6 +6,7 @@ import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { partitionOf } from '../../explore/quorum/plans.ts'
 import { runPartition } from '../../explore/quorum/run.ts'
 import { decodePacket, type Ping } from '../../wire.ts'
+import { ips, World } from '../join/support.ts'
 import { record } from '../support/recording.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
@@ -374,6 +375,15 @@ describe('a new member with expectedMembers', () => {
       assert.equal(cluster.member('new').stats().ownsKeys, true)
     },
   )
+
+  it('pings its healthy peers without a connection to each', async () => {
+    const world = new World()
+    await world.deploy('web', ips(1, 20), setup.options)
+    const pod = world.add('10.2.0.1', setup.options)
+    await world.finish(pod.join('10.1.0.1'))
+    assert.equal(pod.stats().ownsKeys, true)
+    assert.ok(pod.dialled.length < 10, `${pod.dialled.length} connections`)
+  })
 
   const alone = { ...setup, options: { expectedMembers: 1 } }
   itForEachSeed('keeps its keys when its first peer joins, if it had a quorum alone', alone, async (cluster) => {
