@@ -102,8 +102,7 @@ export class Quorum {
    * that, a member without keys counts only the peers that have acked, until the check ends.
    */
   ownershipDecided({ mayOwnKeys }: { readonly mayOwnKeys: boolean }): void {
-    const isRunning = this.#check === 'running' || this.#check === 'running-without-keys'
-    if (isRunning) this.#check = mayOwnKeys ? 'running' : 'running-without-keys'
+    if (this.#check.startsWith('running')) this.#check = mayOwnKeys ? 'running' : 'running-without-keys'
   }
 
   /** Starts the first check, if it's time for that. Call this when this member has joined, and for each new peer. */
@@ -256,9 +255,11 @@ export class Quorum {
   }
 
   #pingUnchecked({ swim }: Serf, count: number): void {
+    // If many members join at once and each pings all others, the push/pulls in return would double their connections.
+    const hidesName = count === Number.POSITIVE_INFINITY
     for (const peer of [...this.#unchecked].slice(0, count)) {
       this.#unchecked.delete(peer)
-      this.#awaited.set(peer, { ping: swim.startPing(peer), isNew: true, misses: 0 })
+      this.#awaited.set(peer, { ping: swim.startPing(peer, { hidesName }), isNew: true, misses: 0 })
     }
   }
 

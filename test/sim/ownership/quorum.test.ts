@@ -6,7 +6,6 @@ import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { partitionOf } from '../../explore/quorum/plans.ts'
 import { runPartition } from '../../explore/quorum/run.ts'
 import { decodePacket, type Ping } from '../../wire.ts'
-import { ips, World } from '../join/support.ts'
 import { record } from '../support/recording.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
@@ -376,13 +375,16 @@ describe('a new member with expectedMembers', () => {
     },
   )
 
-  it('pings its healthy peers without a connection to each', async () => {
-    const world = new World()
-    await world.deploy('web', ips(1, 20), setup.options)
-    const pod = world.add('10.2.0.1', setup.options)
-    await world.finish(pod.join('10.1.0.1'))
-    assert.equal(pod.stats().ownsKeys, true)
-    assert.ok(pod.dialled.length < 10, `${pod.dialled.length} connections`)
+  itForEachSeed('pings each peer once, without its name, so that none starts a push/pull', setup, async (cluster) => {
+    await cluster.start(12)
+    await cluster.run(5000)
+    const { packets } = record(cluster)
+    await cluster.start(['new'])
+
+    const messages = packets.flatMap((packet) => decodePacket(packet).messages.map(({ message }) => message))
+    const pings = messages.filter((message) => message.type === 'ping' && message.sourceNode === '')
+    assert.equal(pings.length, 12)
+    assert.ok(!messages.some(({ type }) => type === 'indirect-ping'))
   })
 
   const alone = { ...setup, options: { expectedMembers: 1 } }
