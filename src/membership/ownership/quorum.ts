@@ -43,6 +43,9 @@ const TCP_TIMEOUT_ROUNDS = 8
  */
 const CHECK_BATCH = 4
 
+/** How many peers the first check starts with. */
+const ALL_PEERS = Number.POSITIVE_INFINITY
+
 /**
  * How many silent peers we ping in a round. It's only a few, because a partition can last long. An ack suggests that
  * the network has healed, so for each silent peer that acks, the next round pings this many more.
@@ -116,7 +119,7 @@ export class Quorum {
 
     // Our peers already leave keys to us, so we ping them all at once.
     this.#check = 'running-without-keys'
-    this.#startCheck(Number.POSITIVE_INFINITY)
+    this.#startCheck(ALL_PEERS)
   }
 
   /** Starts a check. Call this when one of this member's own probes has failed. */
@@ -148,8 +151,8 @@ export class Quorum {
     this.#unchecked = new Set(random.shuffle(peers.filter((peer) => !this.#awaited.has(peer))))
     this.#dueCount += pingCount
 
-    const isRoundScheduled = this.#awaited.size > 0
-    if (!isRoundScheduled) this.#runRound()
+    // While we await a peer, the next round is already scheduled.
+    if (this.#awaited.size === 0) this.#runRound()
   }
 
   /**
@@ -256,7 +259,7 @@ export class Quorum {
 
   #pingUnchecked({ swim }: Serf, count: number): void {
     // If many members join at once and each pings all others, the push/pulls in return would double their connections.
-    const hidesName = count === Number.POSITIVE_INFINITY
+    const hidesName = count === ALL_PEERS
     for (const peer of [...this.#unchecked].slice(0, count)) {
       this.#unchecked.delete(peer)
       this.#awaited.set(peer, { ping: swim.startPing(peer, { hidesName }), isNew: true, misses: 0 })
