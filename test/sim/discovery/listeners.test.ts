@@ -27,6 +27,24 @@ describe('events never nest', () => {
     assert.deepEqual(calls, ['destroy() returned', 'member-dead', 'member-join', 'watch', 'closed'])
   })
 
+  itForEachSeed('destroy() in the first call of a watch delays its last update', setup, async (cluster) => {
+    await cluster.start(['a', 'b'])
+    await cluster.run(3000)
+    cluster.crash('b')
+    const member = cluster.member('a')
+    await cluster.until(() => member.size === 1)
+    const calls: string[] = []
+    member.watch({ state: 'all', ready: 'all' }, ({ peers }) => calls.push(`b is ${peers[0]?.state}`))
+
+    member.watch(() => {
+      void member.forceLeave('b').catch(() => {})
+      void member.destroy()
+      calls.push('destroy() returned')
+    })
+    await cluster.run(1000)
+    assert.deepEqual(calls, ['b is dead', 'destroy() returned', 'b is left'])
+  })
+
   itForEachSeed('an event that the first call of a watch causes comes after that call', setup, async (cluster) => {
     await cluster.start(['a', 'b'])
     await cluster.run(3000)
