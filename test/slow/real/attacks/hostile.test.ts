@@ -7,7 +7,6 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { NO_BYTES, utf8 } from '../../../../src/base/bytes.ts'
 import { Random } from '../../../../src/base/random.ts'
-import { packPayload } from '../../../../src/membership/payloads.ts'
 import { nodeCipher } from '../../../../src/node/cipher.ts'
 import { wrapCompressed } from '../../../../src/wire/layers/compress.ts'
 import { Keyring } from '../../../../src/wire/layers/keyring.ts'
@@ -23,6 +22,7 @@ import {
 import { encodePacket, type WireSecurity } from '../../../../src/wire/packet.ts'
 import { encodeStream, StreamReader } from '../../../../src/wire/stream.ts'
 import { randomBytes } from '../../../fuzz/mutate.ts'
+import { packPayload } from '../../../unit/membership/payload-values.ts'
 import { AttackedMember, inParallel, VICTIM } from '../support/hostile.ts'
 
 const TIMEOUT = { timeout: 60_000 } as const

@@ -1,0 +1,144 @@
+// Checks a payload, and copies it into the form that payloads.ts packs. A value either arrives as it was sent, with the
+// help of type-hints.ts, or is rejected here (docs/reference/limits.md#payloads).
+import { copyOf, isBytes } from '../../base/bytes.ts'
+import { OptionsError } from '../../base/errors.ts'
+import { MAX_PACKED_VALUES, MAX_VALUE_DEPTH } from '../../wire/limits.ts'
+import { TypeHints } from './type-hints.ts'
+
+const MIN_INT32 = -(2 ** 31)
+const MAX_UINT32 = 2 ** 32 - 1
+const MIN_INT64 = -(2n ** 63n)
+const MAX_UINT64 = 2n ** 64n - 1n
+
+/** The prototypes that `hasGetters` has found none in. An array often has thousands of instances of one class. */
+const withoutGetters = new WeakSet<object>()
+
+/** What `plainCopy` keeps track of while it walks through one payload. */
+interface CopyState {
+  /** How many more values the payload may contain. Here, the keys of objects count as values too. */
+  left: number
+  /** The arrays and objects that contain the value being copied, outermost first. */
+  readonly parents: object[]
+  readonly hints: TypeHints
+}
+
+/**
+ * Checks a value, and returns a copy for msgpackr that consists only of arrays, maps and simple values. Objects become
+ * maps, so that msgpackr treats no key specially. Properties that are `undefined` are omitted. Unpaired surrogates,
+ * which UTF-8 can't encode, become U+FFFD, because they can come from user input.
+ * @param path the value's name in error messages. If it's `''`, errors start with the name of the invalid property
+ * @throws OptionsError if a value can't be sent. The error says where, as in `payload.items[2]`
+ */
+export function plainCopy(value: unknown, path: string): { copy: unknown; hints: readonly number[] } {
+  const state = { left: MAX_PACKED_VALUES, parents: [], hints: new TypeHints() }
+  return { copy: valueCopy(value, path, state), hints: state.hints.list }
+}
+
+function valueCopy(given: unknown, path: string, state: CopyState): unknown {
+  const value = asInJson(given)
+  state.hints.add(given, value)
+  if (state.left-- <= 0) throw new OptionsError(path, value, `must have at most ${MAX_PACKED_VALUES} values in total`)
+
+  switch (typeof value) {
+    case 'undefined':
+      return null
+    case 'boolean':
+      return value
+    case 'number': {
+      // msgpackr would encode an integer of more than 32 bits as floating point, which Go can't read into an int64.
+      // As a bigint, it stays an integer.
+      const isLargeInteger = Number.isSafeInteger(value) && (value < MIN_INT32 || value > MAX_UINT32)
+      return isLargeInteger ? BigInt(value) : value
+    }
+    case 'string':
+      return value.toWellFormed()
+    case 'bigint':
+      if (value >= MIN_INT64 && value <= MAX_UINT64) return value
+      throw new OptionsError(path, value, 'must be a 64-bit integer')
+    case 'object':
+      if (value === null || value instanceof Uint8Array) return value
+      // msgpackr doesn't recognize bytes from another context, so it gets a copy from ours.
+      if (isBytes(value)) return copyOf(value)
+      return containerCopy(value, path, state)
+    default:
+      throw new OptionsError(path, value, 'must be a string, a number, a boolean, bytes, an array or a plain object')
+  }
+}
+
+/** Checks and copies an array or an object. */
+function containerCopy(value: object, path: string, state: CopyState): unknown {
+  const { parents } = state
+  if (parents.includes(value)) throw new OptionsError(path, value, 'must not contain a circular reference')
+
+  // At the depth limit, we still allow an empty array or object, because the decoder (`unpack`) allows it too.
+  if (parents.length === MAX_VALUE_DEPTH && hasItems(value)) {
+    throw new OptionsError(path, value, `must be nested at most ${MAX_VALUE_DEPTH} levels deep`)
+  }
+
+  // We reject the likes of `Map`, `Set` and `Error`, because `Object.entries` doesn't find their content.
+  const typeTag = Object.prototype.toString.call(value)
+  if (typeTag !== '[object Array]' && typeTag !== '[object Object]') {
+    throw new OptionsError(path, value, 'must be bytes, an array or an object with properties')
+  }
+
+  if (hidesData(value)) {
+    throw new OptionsError(path, value, 'needs a toJSON method, because it has getters or no properties')
+  }
+
+  parents.push(value)
+  const copy = Array.isArray(value) ? listCopy(value, path, state) : mapCopy(value, path, state)
+  parents.pop()
+  return copy
+}
+
+/** Returns true for a class instance whose properties probably aren't all of its data, as with private fields. */
+function hidesData(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value)
+  return !Array.isArray(value) && isOfClass(prototype) && (!hasItems(value) || hasGetters(prototype))
+}
+
+/** Returns false for `null` and `Object.prototype`, even for that of another context. */
+function isOfClass(prototype: object | null): prototype is object {
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null
+}
+
+function hasGetters(prototype: object | null): boolean {
+  if (!isOfClass(prototype) || withoutGetters.has(prototype)) return false
+
+  const hasOwnGetter = Object.values(Object.getOwnPropertyDescriptors(prototype)).some(({ get }) => get !== undefined)
+  if (hasOwnGetter || hasGetters(Object.getPrototypeOf(prototype))) return true
+  withoutGetters.add(prototype)
+  return false
+}
+
+function hasItems(container: object): boolean {
+  const items = Array.isArray(container) ? container : Object.keys(container)
+  return items.length > 0
+}
+
+function listCopy(list: readonly unknown[], path: string, state: CopyState): unknown[] {
+  // Check the length before we copy. A sparse array can be huge, and the copy would fill every hole with `null`.
+  if (list.length > state.left) {
+    throw new OptionsError(path, list, `must have at most ${MAX_PACKED_VALUES} values in total`)
+  }
+  return Array.from(list, (item, index) => valueCopy(item, `${path}[${index}]`, state))
+}
+
+function mapCopy(value: object, path: string, state: CopyState): Map<string, unknown> {
+  const copy = new Map<string, unknown>()
+  for (const [key, item] of Object.entries(value)) {
+    if (item === undefined) continue
+    state.left-- // The key counts toward the limit on values too.
+    const itemPath = path === '' ? key : `${path}.${key}`
+    const sentKey = key.toWellFormed()
+    if (copy.has(sentKey)) throw new OptionsError(path, value, 'must not have keys that differ only in lone surrogates')
+    copy.set(sentKey, valueCopy(item, itemPath, state))
+  }
+  return copy
+}
+
+/** Returns what `JSON.stringify` would encode: the result of the method `toJSON`, if the value has one. */
+function asInJson(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || isBytes(value)) return value
+  return 'toJSON' in value && typeof value.toJSON === 'function' ? value.toJSON() : value
+}

@@ -1,0 +1,75 @@
+// Type hints, which let a value arrive as it was sent, although it travels as another type (wire-protocol §12.4).
+//
+// MessagePack has extension types for this, but a Go program can't read those without extra code, and rollcall
+// members reject them. So the value travels as it would in JSON, and the hints follow it. A reader can ignore them.
+// biome-ignore-all lint/style/noRestrictedGlobals: these dates are the application's, and none reads the clock
+import { isBytes } from '../../base/bytes.ts'
+
+/** What was sent, and in the comments, what travels instead. */
+const Kind = {
+  date: 0, // its ISO string, or null if it's invalid
+  bigint: 1, // an integer
+  undefined: 2, // null
+  negativeZero: 3, // 0
+} as const
+
+/** Leaves room for the kinds of later versions. */
+const KIND_COUNT = 8
+
+/** Collects the hints of one payload. */
+export class TypeHints {
+  readonly list: number[] = []
+  /** How many values have come since the last one with a hint. */
+  #skipped = 0
+
+  /**
+   * Call this for each value in the order of packing, but not for keys.
+   * @param value the result of `toJSON`, if `given` has that method. Otherwise `given`
+   */
+  add(given: unknown, value: unknown): void {
+    const kind = kindOf(given, value)
+    if (kind !== undefined) this.list.push(KIND_COUNT * this.#skipped + kind)
+    this.#skipped = kind === undefined ? this.#skipped + 1 : 0
+  }
+}
+
+function kindOf(given: unknown, value: unknown): number | undefined {
+  if (value === undefined) return Kind.undefined
+  if (typeof value === 'bigint') return Kind.bigint
+  if (Object.is(value, -0)) return Kind.negativeZero
+  if (given === value || Object.prototype.toString.call(given) !== '[object Date]') return undefined
+
+  // A date with its own `toJSON` can return anything, and then that's what was sent.
+  const arriving = restored(value, Kind.date)
+  return arriving instanceof Date && Object.is(arriving.getTime(), Number(given)) ? Kind.date : undefined
+}
+
+/** Applies the hints to a value that was just unpacked, and returns it. A faulty peer can send any hints. */
+export function applyHints(root: unknown, hints: readonly unknown[]): unknown {
+  let next = 0
+  let skipped = 0
+
+  const visit = (value: unknown): unknown => {
+    const hint = hints[next]
+    if (typeof hint !== 'number') return value
+
+    const isHinted = skipped++ === Math.floor(hint / KIND_COUNT)
+    if (isHinted) [next, skipped] = [next + 1, 0]
+    if (typeof value !== 'object' || value === null || isBytes(value)) {
+      return isHinted ? restored(value, hint % KIND_COUNT) : value
+    }
+
+    const container = value as Record<string | number, unknown>
+    for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) container[key] = visit(container[key])
+    return container
+  }
+  return visit(root)
+}
+
+/** Returns the value unchanged if the kind is unknown, or doesn't travel as a value of that type. */
+function restored(value: unknown, kind: number): unknown {
+  if (kind === Kind.date && (value === null || typeof value === 'string')) return new Date(value ?? Number.NaN)
+  if (kind === Kind.bigint && Number.isInteger(value)) return BigInt(value as number)
+  if (kind === Kind.undefined && value === null) return undefined
+  return kind === Kind.negativeZero && value === 0 ? -0 : value
+}
