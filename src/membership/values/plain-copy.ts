@@ -1,7 +1,7 @@
 // Checks a payload, and copies it into the form that payloads.ts packs. A value either arrives as it was sent, with the
 // help of type-hints.ts, or is rejected here (docs/reference/limits.md#payloads).
 import { copyOf, isBytes } from '../../base/bytes.ts'
-import { OptionsError } from '../../base/errors.ts'
+import { OptionsError, SizeError } from '../../base/errors.ts'
 import { MAX_PACKED_VALUES, MAX_VALUE_DEPTH } from '../../wire/limits.ts'
 import { TypeHints } from './type-hints.ts'
 
@@ -9,6 +9,15 @@ const MIN_INT32 = -(2 ** 31)
 const MAX_UINT32 = 2 ** 32 - 1
 const MIN_INT64 = -(2n ** 63n)
 const MAX_UINT64 = 2n ** 64n - 1n
+
+/**
+ * We stop measuring a payload once it exceeds its limit by this much, because packing it could take any amount of
+ * memory. A smaller one is packed, so that its error has the exact size.
+ */
+const MAX_EXCESS_BYTES = 65_536
+
+/** How large a payload may be. `what` names it in a `SizeError`, as in "the response". */
+export type SizeLimit = { readonly what: string; readonly maxBytes: number }
 
 /** The prototypes that `hasGetters` has found none in. An array often has thousands of instances of one class. */
 const withoutGetters = new WeakSet<object>()
@@ -20,6 +29,9 @@ interface CopyState {
   /** The arrays and objects that contain the value being copied, outermost first. */
   readonly parents: object[]
   readonly hints: TypeHints
+  /** The values so far take at least this many bytes when they're packed. */
+  bytes: number
+  readonly limit: SizeLimit
 }
 
 /**
@@ -28,15 +40,17 @@ interface CopyState {
  * which UTF-8 can't encode, become U+FFFD, because they can come from user input.
  * @param path the value's name in error messages. If it's `''`, errors start with the name of the invalid property
  * @throws OptionsError if a value can't be sent. The error says where, as in `payload.items[2]`
+ * @throws SizeError if it's far above `limit`. The caller checks the exact size
  */
-export function plainCopy(value: unknown, path: string): { copy: unknown; hints: readonly number[] } {
-  const state = { left: MAX_PACKED_VALUES, parents: [], hints: new TypeHints() }
+export function plainCopy(value: unknown, path: string, limit: SizeLimit): { copy: unknown; hints: number[] } {
+  const state = { left: MAX_PACKED_VALUES, parents: [], hints: new TypeHints(), bytes: 0, limit }
   return { copy: valueCopy(value, path, state), hints: state.hints.list }
 }
 
 function valueCopy(given: unknown, path: string, state: CopyState): unknown {
   const value = asInJson(given)
   state.hints.add(given, value)
+  countBytes(typeof value === 'string' || isBytes(value) ? value.length : 1, state)
   if (state.left-- <= 0) throw new OptionsError(path, value, `must have at most ${MAX_PACKED_VALUES} values in total`)
 
   switch (typeof value) {
@@ -63,6 +77,12 @@ function valueCopy(given: unknown, path: string, state: CopyState): unknown {
     default:
       throw new OptionsError(path, value, 'must be a string, a number, a boolean, bytes, an array or a plain object')
   }
+}
+
+function countBytes(count: number, state: CopyState): void {
+  const { what, maxBytes } = state.limit
+  state.bytes += count
+  if (state.bytes > maxBytes + MAX_EXCESS_BYTES) throw new SizeError(`part of ${what}`, state.bytes, maxBytes)
 }
 
 /** Checks and copies an array or an object. */
@@ -130,6 +150,7 @@ function mapCopy(value: object, path: string, state: CopyState): Map<string, unk
     if (item === undefined) continue
     state.left-- // The key counts toward the limit on values too.
     const itemPath = path === '' ? key : `${path}.${key}`
+    countBytes(key.length, state)
     const sentKey = key.toWellFormed()
     if (copy.has(sentKey)) throw new OptionsError(path, value, 'must not have keys that differ only in lone surrogates')
     copy.set(sentKey, valueCopy(item, itemPath, state))

@@ -5,12 +5,12 @@ import { NO_BYTES } from '../../../../src/base/bytes.ts'
 import { ClosedError, OptionsError, SizeError, TimeoutError, TransportError } from '../../../../src/base/errors.ts'
 import { type IncomingQuery, Queries, type QueryOptions } from '../../../../src/membership/gossip/queries.ts'
 import { Query, Responses } from '../../../../src/membership/gossip/query.ts'
-import { encodePayload } from '../../../../src/membership/payloads.ts'
 import type { ReceivedQuery } from '../../../../src/serf/notices.ts'
 import type { QueryRequest } from '../../../../src/serf/query/send.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { Address } from '../../../../src/wire/address.ts'
+import { encodePayload } from '../payload-values.ts'
 
 /** Reads with `for await`. Returns the items and the error, if any. */
 async function read<Item>(items: AsyncIterable<Item>): Promise<{ items: Item[]; error: unknown }> {

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test'
 import { utf8 } from '../../../../src/base/bytes.ts'
 import { OptionsError } from '../../../../src/base/errors.ts'
 import { eventCommand, userEventOf } from '../../../../src/membership/gossip/user-events.ts'
-import { encodePayload } from '../../../../src/membership/payloads.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
+import { encodePayload } from '../payload-values.ts'
 
 describe('eventCommand', () => {
   it('sends the option coalesce, by default false', () => {
