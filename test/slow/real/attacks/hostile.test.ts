@@ -292,7 +292,14 @@ function manyRecords(): Uint8Array {
 function manyIntents(): Uint8Array {
   const names = Array.from({ length: 90_000 }, (_, index) => index.toString(36))
   const statusLamportTimes = new Map(names.map((name) => [name, 1] as const))
-  const times = { lamportTime: 1, eventLamportTime: 1, queryLamportTime: 1, isSearching: false, hasAges: false }
+  const times = {
+    lamportTime: 1,
+    eventLamportTime: 1,
+    queryLamportTime: 1,
+    isSearching: false,
+    hasAges: false,
+    senders: new Uint8Array(0),
+  }
   const state = encodeSerfMessage({ type: 'push-pull', ...times, statusLamportTimes, leftMembers: [], events: [] })
   assert.ok(state.length < MAX_OUTSIDER_BYTES - 100, `${state.length} bytes`)
   return joinPushPull(false, [], state)

@@ -1,0 +1,65 @@
+// Each member emits every user event since its start, once (docs/reference/limits.md#user-events).
+import assert from 'node:assert/strict'
+import { describe } from 'node:test'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { itForEachSeed } from '../support/seeds.ts'
+
+const setup = { file: import.meta.url, seeds: 3, checked: 0 }
+
+/** Returns the payloads of the events `changed` that each of these members emits from now on. */
+function listen(cluster: Cluster, names: readonly string[]): unknown[][] {
+  return names.map((name) => {
+    const payloads: unknown[] = []
+    cluster.member(name).onEvent('changed', (payload) => payloads.push(payload))
+    return payloads
+  })
+}
+
+async function send(cluster: Cluster, name: string, payloads: readonly string[]): Promise<void> {
+  for (const payload of payloads) await cluster.finish(cluster.member(name).sendEvent('changed', payload))
+}
+
+describe('D-101: equal events', () => {
+  itForEachSeed('of four members all reach one that was cut off', setup, async (cluster) => {
+    await cluster.start(5)
+    await cluster.run(5000)
+    const heard = listen(cluster, cluster.names)
+    const senders = cluster.names.slice(0, 4)
+
+    cluster.partition([senders, ['m-5']])
+    for (const name of senders) void cluster.member(name).sendEvent('changed', 'config')
+    await cluster.run(2000)
+    cluster.heal()
+    await cluster.run(70_000)
+    assert.deepEqual(heard, Array(5).fill(Array(4).fill('config')))
+  })
+
+  itForEachSeed('of two processes at one address are told apart, each with its own age', setup, async (cluster) => {
+    await cluster.start(['a', 'b'])
+    await cluster.run(3000)
+    await send(cluster, 'a', ['config'])
+    await cluster.run(5000)
+    await cluster.start(['c'])
+    await cluster.run(5000)
+
+    // The next process starts a second cluster, so its event has the same Lamport time.
+    cluster.crash('a')
+    cluster.partition([['a'], ['b', 'c']])
+    await cluster.restart('a', { joins: false })
+    await cluster.finish(cluster.member('a').join([]))
+    const joining = cluster.start(['d'])
+    cluster.partition([
+      ['a', 'd'],
+      ['b', 'c'],
+    ])
+    await joining
+    await cluster.run(3000)
+    const heard = listen(cluster, ['a', 'b', 'c', 'd'])
+    await send(cluster, 'a', ['config'])
+    await cluster.run(3000)
+
+    cluster.heal()
+    await cluster.run(120_000)
+    assert.deepEqual(heard, Array(4).fill(['config']))
+  })
+})
