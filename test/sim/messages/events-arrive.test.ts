@@ -63,3 +63,25 @@ describe('D-101: equal events', () => {
     assert.deepEqual(heard, Array(4).fill(['config']))
   })
 })
+
+describe('both seeds restart, and send events right after join', () => {
+  const numbered = (count: number, from: number) => Array.from({ length: count }, (_, index) => String(from + index))
+
+  itForEachSeed('the others get them, although the cluster has had over 512', setup, async (cluster) => {
+    const seeds = ['m-1', 'm-2']
+    const join = (name: string) => cluster.member(name).join(seeds.map((seed) => cluster.address(seed)))
+    await cluster.start(5)
+    await cluster.finish(Promise.all(cluster.names.map(join)))
+    await send(cluster, 'm-1', numbered(600, 0))
+    await cluster.run(20_000)
+    const heard = listen(cluster, cluster.names.slice(2))
+
+    for (const name of seeds) cluster.crash(name)
+    await cluster.run(10_000)
+    for (const name of seeds) await cluster.restart(name, { joins: false })
+    await cluster.finish(Promise.all(seeds.map(join)))
+    await send(cluster, 'm-1', numbered(5, 600))
+    await cluster.run(40_000)
+    assert.deepEqual(heard, Array(3).fill(numbered(5, 600)))
+  })
+})
