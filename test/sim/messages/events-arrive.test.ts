@@ -85,3 +85,37 @@ describe('both seeds restart, and send events right after join', () => {
     assert.deepEqual(heard, Array(3).fill(numbered(5, 600)))
   })
 })
+
+describe('D-86: events without await', () => {
+  const once = { ...setup, seeds: 1, transcript: 'off' } as const
+
+  itForEachSeed('all of 2,000 arrive', once, async (cluster) => {
+    await cluster.start(2)
+    const [heard = []] = listen(cluster, ['m-2'])
+    for (let key = 0; key < 2000; key++) void cluster.member('m-1').sendEvent('changed', key)
+    await cluster.run(20_000)
+    assert.deepEqual([heard.length, new Set(heard).size], [2000, 2000])
+  })
+
+  itForEachSeed('are refused beyond 16 MiB, and leave() says how many were still waiting', once, async (cluster) => {
+    await cluster.start(2)
+    const member = cluster.member('m-1')
+    const warnings: string[] = []
+    member.on('warning', ({ code, message }) => warnings.push(`${code}: ${message}`))
+    const [sent = []] = listen(cluster, ['m-1'])
+    const payload = 'x'.repeat(450)
+
+    const sending = Array.from({ length: 28_000 }, () => member.sendEvent('changed', payload))
+    await cluster.run(1000)
+    const later = member.sendEvent('changed', payload)
+    await cluster.finish(member.leave())
+
+    // Each counts as about 625 bytes, and about 250 are sent at once.
+    const accepted = (await Promise.all(sending)).filter(Boolean).length
+    assert.ok(accepted > 26_500 && accepted < 27_500, `${accepted}`)
+    assert.equal(await later, true)
+    assert.equal(warnings.length, 2)
+    assert.match(warnings[0] ?? '', /^queue-full: user event changed not sent: 16 MiB/)
+    assert.match(warnings[1] ?? '', new RegExp(`^events-unsent: ${accepted + 1 - sent.length} user event`))
+  })
+})
