@@ -16,9 +16,13 @@ async function startIdle(cluster: Cluster) {
   return { sender: cluster.member('a'), notes }
 }
 
+/** A simulated peer doesn't see a connection until its sender resumes. So we close it, as a real one does by then. */
 async function block(cluster: Cluster, ms: number): Promise<void> {
+  const { machine } = cluster.host('b')
+  machine.rejectsStreams = 'closed'
   cluster.pause('a')
   await cluster.run(ms)
+  machine.rejectsStreams = undefined
   cluster.resume('a')
 }
 
