@@ -3,12 +3,14 @@
 import { copyOf, isBytes } from '../../base/bytes.ts'
 import { OptionsError, SizeError } from '../../base/errors.ts'
 import { MAX_PACKED_VALUES, MAX_VALUE_DEPTH } from '../../wire/limits.ts'
-import { TypeHints } from './type-hints.ts'
+import { addHint, type TypeHints } from './type-hints.ts'
 
 const MIN_INT32 = -(2 ** 31)
 const MAX_UINT32 = 2 ** 32 - 1
 const MIN_INT64 = -(2n ** 63n)
 const MAX_UINT64 = 2n ** 64n - 1n
+
+const TOO_MANY_VALUES = `must have at most ${MAX_PACKED_VALUES} values in total`
 
 /**
  * We stop measuring a payload once it exceeds its limit by this much, because packing it could take any amount of
@@ -23,12 +25,11 @@ export type SizeLimit = { readonly what: string; readonly maxBytes: number }
 const withoutGetters = new WeakSet<object>()
 
 /** What `plainCopy` keeps track of while it walks through one payload. */
-interface CopyState {
+interface CopyState extends TypeHints {
   /** How many more values the payload may contain. Here, the keys of objects count as values too. */
   left: number
   /** The arrays and objects that contain the value being copied, outermost first. */
   readonly parents: object[]
-  readonly hints: TypeHints
   /** The values so far take at least this many bytes when they're packed. */
   bytes: number
   readonly limit: SizeLimit
@@ -43,40 +44,34 @@ interface CopyState {
  * @throws SizeError if it's far above `limit`. The caller checks the exact size
  */
 export function plainCopy(value: unknown, path: string, limit: SizeLimit): { copy: unknown; hints: number[] } {
-  const state = { left: MAX_PACKED_VALUES, parents: [], hints: new TypeHints(), bytes: 0, limit }
-  return { copy: valueCopy(value, path, state), hints: state.hints.list }
+  const state = { left: MAX_PACKED_VALUES, parents: [], hints: [], skipped: 0, bytes: 0, limit }
+  return { copy: valueCopy(value, path, state), hints: state.hints }
 }
 
 function valueCopy(given: unknown, path: string, state: CopyState): unknown {
   const value = asInJson(given)
-  state.hints.add(given, value)
+  addHint(given, value, state)
   countBytes(typeof value === 'string' || isBytes(value) ? value.length : 1, state)
-  if (state.left-- <= 0) throw new OptionsError(path, value, `must have at most ${MAX_PACKED_VALUES} values in total`)
+  if (state.left-- <= 0) throw new OptionsError(path, value, TOO_MANY_VALUES)
 
-  switch (typeof value) {
-    case 'undefined':
-      return null
-    case 'boolean':
-      return value
-    case 'number': {
-      // msgpackr would encode an integer of more than 32 bits as floating point, which Go can't read into an int64.
-      // As a bigint, it stays an integer.
-      const isLargeInteger = Number.isSafeInteger(value) && (value < MIN_INT32 || value > MAX_UINT32)
-      return isLargeInteger ? BigInt(value) : value
-    }
-    case 'string':
-      return value.toWellFormed()
-    case 'bigint':
-      if (value >= MIN_INT64 && value <= MAX_UINT64) return value
-      throw new OptionsError(path, value, 'must be a 64-bit integer')
-    case 'object':
-      if (value === null || value instanceof Uint8Array) return value
-      // msgpackr doesn't recognize bytes from another context, so it gets a copy from ours.
-      if (isBytes(value)) return copyOf(value)
-      return containerCopy(value, path, state)
-    default:
-      throw new OptionsError(path, value, 'must be a string, a number, a boolean, bytes, an array or a plain object')
-  }
+  if (value === undefined || value === null) return null
+  if (typeof value === 'string') return value.toWellFormed()
+  if (typeof value === 'number') return isLargeInteger(value) ? BigInt(value) : value
+  if (typeof value === 'boolean' || value instanceof Uint8Array) return value
+  // msgpackr doesn't recognize bytes from another context, so it gets a copy from ours.
+  if (isBytes(value)) return copyOf(value)
+  if (typeof value === 'object') return containerCopy(value, path, state)
+  if (typeof value === 'bigint' && value >= MIN_INT64 && value <= MAX_UINT64) return value
+  if (typeof value === 'bigint') throw new OptionsError(path, value, 'must be a 64-bit integer')
+  throw new OptionsError(path, value, 'must be a string, a number, a boolean, bytes, an array or a plain object')
+}
+
+/**
+ * msgpackr would encode an integer of more than 32 bits as floating point, which Go can't read into an int64. As a
+ * bigint, it stays an integer.
+ */
+function isLargeInteger(value: number): boolean {
+  return Number.isSafeInteger(value) && (value < MIN_INT32 || value > MAX_UINT32)
 }
 
 function countBytes(count: number, state: CopyState): void {
@@ -101,9 +96,7 @@ function containerCopy(value: object, path: string, state: CopyState): unknown {
     throw new OptionsError(path, value, 'must be bytes, an array or an object with properties')
   }
 
-  if (hidesData(value)) {
-    throw new OptionsError(path, value, 'needs a toJSON method, because it has getters or no properties')
-  }
+  if (hidesData(value)) throw new OptionsError(path, value, 'needs toJSON, because it has getters or no properties')
 
   parents.push(value)
   const copy = Array.isArray(value) ? listCopy(value, path, state) : mapCopy(value, path, state)
@@ -138,9 +131,7 @@ function hasItems(container: object): boolean {
 
 function listCopy(list: readonly unknown[], path: string, state: CopyState): unknown[] {
   // Check the length before we copy. A sparse array can be huge, and the copy would fill every hole with `null`.
-  if (list.length > state.left) {
-    throw new OptionsError(path, list, `must have at most ${MAX_PACKED_VALUES} values in total`)
-  }
+  if (list.length > state.left) throw new OptionsError(path, list, TOO_MANY_VALUES)
   return Array.from(list, (item, index) => valueCopy(item, `${path}[${index}]`, state))
 }
 

@@ -16,21 +16,17 @@ const Kind = {
 /** Leaves room for the kinds of later versions. */
 const KIND_COUNT = 8
 
-/** Collects the hints of one payload. */
-export class TypeHints {
-  readonly list: number[] = []
-  /** How many values have come since the last one with a hint. */
-  #skipped = 0
+/** The hints of one payload so far. `skipped` is how many values have come since the last one with a hint. */
+export type TypeHints = { readonly hints: number[]; skipped: number }
 
-  /**
-   * Call this for each value in the order of packing, but not for keys.
-   * @param value the result of `toJSON`, if `given` has that method. Otherwise `given`
-   */
-  add(given: unknown, value: unknown): void {
-    const kind = kindOf(given, value)
-    if (kind !== undefined) this.list.push(KIND_COUNT * this.#skipped + kind)
-    this.#skipped = kind === undefined ? this.#skipped + 1 : 0
-  }
+/**
+ * Call this for each value in the order of packing, but not for keys.
+ * @param value the result of `toJSON`, if `given` has that method. Otherwise `given`
+ */
+export function addHint(given: unknown, value: unknown, state: TypeHints): void {
+  const kind = kindOf(given, value)
+  if (kind !== undefined) state.hints.push(KIND_COUNT * state.skipped + kind)
+  state.skipped = kind === undefined ? state.skipped + 1 : 0
 }
 
 function kindOf(given: unknown, value: unknown): number | undefined {
@@ -55,9 +51,8 @@ export function applyHints(root: unknown, hints: readonly unknown[]): unknown {
 
     const isHinted = skipped++ === Math.floor(hint / KIND_COUNT)
     if (isHinted) [next, skipped] = [next + 1, 0]
-    if (typeof value !== 'object' || value === null || isBytes(value)) {
-      return isHinted ? restored(value, hint % KIND_COUNT) : value
-    }
+    const isContainer = typeof value === 'object' && value !== null && !isBytes(value)
+    if (!isContainer) return isHinted ? restored(value, hint % KIND_COUNT) : value
 
     const container = value as Record<string | number, unknown>
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) container[key] = visit(container[key])
