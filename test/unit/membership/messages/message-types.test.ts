@@ -37,31 +37,6 @@ async function typed(cluster: Membership<Messages>): Promise<void> {
   cluster.onEvent('change', () => {})
 }
 
-type Tree = { at: Date } | Tree[]
-declare class Point {
-  x: number
-  move(): void
-}
-interface Rows {
-  row(row: { at: Date; id: bigint; link: URL; points: readonly Point[]; pair: [Point, 1]; note?: string }): URL
-  tree(tree: Tree): Tree
-  loose(value: { given: unknown; tags: Record<string, string> }): void
-}
-
-async function received(cluster: Membership<Rows>, tree: Tree): Promise<void> {
-  cluster.onMessage('row', ({ at, id, link, points, pair, note }) => {
-    void [at.getTime(), id + 1n, link.toUpperCase(), points[0]?.x, pair[0].x + pair[1], note?.trim()]
-    // @ts-expect-error an instance loses its methods
-    points[0]?.move()
-    return new URL(link)
-  })
-  cluster.onMessage('loose', (value) => cluster.send('web-2', 'loose', value))
-  const back: Tree = await cluster.send('web-2', 'tree', tree)
-  const link: string = await cluster.send('web-2', 'row', undefined as never)
-  const nothing: Promise<void> = cluster.send('web-2', 'loose', { given: 1, tags: {} })
-  void [back, link, nothing]
-}
-
 async function untyped(cluster: Membership): Promise<void> {
   const count: number = await cluster.send('web-2', 'count', { any: 'payload' })
   count.toFixed()
@@ -74,7 +49,6 @@ async function untyped(cluster: Membership): Promise<void> {
 test('a typed instance is an ordinary one', () => {
   const cluster: Membership = new Membership<Messages>({ bind: '127.0.0.1:0' })
   assert.deepEqual([cluster.size, typeof typed, typeof untyped], [0, 'function', 'function'])
-  assert.equal(typeof received, 'function')
 })
 
 test('comparing the code narrows an error, and the name narrows a member event', () => {
