@@ -1,16 +1,16 @@
 // Tells which connections of an HTTP server are idle, from the server's public events. `closeIdleConnections` of
-// Node.js can't do that for a drain: it cuts a download as soon as `response.end()` was called, and it closes a
+// Node.js isn't enough for a drain: it cuts a download as soon as `response.end()` was called, and it closes a
 // connection just as its client reuses it.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '../driver/host.ts'
 
 interface Connection {
-  /** The response to the latest request, until it has been sent and the request has been read. */
+  /** The response to the latest request, until it has been sent. It stays if that was before the upload had ended. */
   response?: ServerResponse | undefined
   /** When that last happened. */
   idleSince: number
-  /** How many bytes the socket had read by then. Any more are a new request, or another protocol such as WebSocket. */
+  /** How many bytes the socket had read by then. Later ones may be a new request, or another protocol. */
   bytesRead: number
 }
 
@@ -24,7 +24,10 @@ export class HttpConnections {
 
   /** Whether the application has ended a response that its client hasn't received yet. */
   get hasUnsentResponse(): boolean {
-    return [...this.#open.values()].some(({ response }) => response?.writableEnded && !response.writableFinished)
+    // On Bun, a socket's `writableLength` is always 0.
+    return [...this.#open].some(
+      ([socket, { response }]) => socket.writableLength > 0 || (response?.writableEnded && !response.writableFinished),
+    )
   }
 
   /**
@@ -42,27 +45,26 @@ export class HttpConnections {
     const connection = this.#open.get(socket)
     if (connection === undefined) return
 
-    const ended = (): void => {
+    connection.response = response
+    response.on('close', () => {
       // A client can pipeline its requests, and then only the last one counts.
-      if (connection.response !== response) return
+      if (connection.response !== response || !request.complete) return
       connection.response = undefined
       connection.idleSince = this.#clock.now()
       connection.bytesRead = socket.bytesRead
-    }
-    connection.response = response
-    // A response can end before an upload does, for example with an error.
-    response.on('close', () => (request.complete ? ended() : request.once('close', ended)))
+    })
   }
 
-  /** Closes the connections that have been idle for at least `minIdleMs`, or have never had a request. */
-  closeIdle(minIdleMs: number): void {
+  /**
+   * Closes the connections that have been idle for at least `minIdleMs`, or have never had a request. Returns true if
+   * no connection has to be spared, because its response is unsent or more recent than that.
+   */
+  closeIdle(minIdleMs: number): boolean {
+    let hasRecentResponse = false
     for (const [socket, { response, idleSince, bytesRead }] of this.#open) {
-      const isIdle = response === undefined && socket.bytesRead === bytesRead
-      if (isIdle && this.#clock.now() - idleSince >= minIdleMs) socket.destroy()
+      if (this.#clock.now() - idleSince < minIdleMs) hasRecentResponse = true
+      else if (response === undefined && socket.bytesRead === bytesRead) socket.destroy()
     }
-  }
-
-  closeAll(): void {
-    for (const socket of this.#open.keys()) socket.destroy()
+    return !hasRecentResponse && !this.hasUnsentResponse
   }
 }

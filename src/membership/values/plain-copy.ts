@@ -125,8 +125,7 @@ function hasGetters(prototype: object | null): boolean {
 }
 
 function hasItems(container: object): boolean {
-  const items = Array.isArray(container) ? container : Object.keys(container)
-  return items.length > 0
+  return (Array.isArray(container) ? container : Object.keys(container)).length > 0
 }
 
 function listCopy(list: readonly unknown[], path: string, state: CopyState): unknown[] {
@@ -137,7 +136,8 @@ function listCopy(list: readonly unknown[], path: string, state: CopyState): unk
 
 function mapCopy(value: object, path: string, state: CopyState): Map<string, unknown> {
   const copy = new Map<string, unknown>()
-  for (const [key, item] of Object.entries(value)) {
+  // The type hints need the receiver's order of keys. A proxy can list them in another, but its copy doesn't.
+  for (const [key, item] of Object.entries({ ...value })) {
     if (item === undefined) continue
     state.left-- // The key counts toward the limit on values too.
     const itemPath = path === '' ? key : `${path}.${key}`
