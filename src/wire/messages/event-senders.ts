@@ -10,7 +10,7 @@ const SENDER_BYTES = 12
 
 export function encodeSenders(senders: readonly EventSender[]): Uint8Array {
   const view = new DataView(new ArrayBuffer(senders.length * SENDER_BYTES))
-  for (const [at, value] of senders.flat().entries()) view.setUint32(4 * at, value)
+  for (let at = 0; at < 3 * senders.length; at++) view.setUint32(4 * at, senders[Math.floor(at / 3)]?.[at % 3] ?? 0)
   return new Uint8Array(view.buffer)
 }
 

@@ -119,3 +119,24 @@ describe('D-86: events without await', () => {
     assert.match(warnings[1] ?? '', new RegExp(`^events-unsent: ${accepted + 1 - sent.length} user event`))
   })
 })
+
+describe('two members have just started a cluster', () => {
+  itForEachSeed('a short leave still sends the events that it holds', setup, async (cluster) => {
+    await cluster.start(2)
+    for (const name of cluster.names) cluster.crash(name)
+    for (const name of ['m-1', 'm-2']) await cluster.restart(name, { joins: false })
+    const seeds = cluster.names.map((name) => cluster.address(name))
+    await cluster.finish(Promise.all(cluster.names.map((name) => cluster.member(name).join(seeds))))
+    const heard = listen(cluster, cluster.names)
+
+    void cluster.member('m-1').sendEvent('changed', 'config')
+    assert.deepEqual(heard, [[], []])
+    await cluster.finish(
+      cluster
+        .member('m-1')
+        .leave({ timeoutMs: 600 })
+        .catch(() => {}),
+    )
+    assert.deepEqual(heard, [['config'], ['config']])
+  })
+})
