@@ -36,8 +36,8 @@ function kindOf(given: unknown, value: unknown): number | undefined {
   if (given === value || Object.prototype.toString.call(given) !== '[object Date]') return undefined
 
   // A date with its own `toJSON` can return anything, and then that's what was sent.
-  const arriving = restored(value, Kind.date)
-  return arriving instanceof Date && Object.is(arriving.getTime(), Number(given)) ? Kind.date : undefined
+  const mayBeDate = typeof value === 'string' || value === null
+  return mayBeDate && Object.is(Date.parse(value ?? ''), (given as Date).getTime()) ? Kind.date : undefined
 }
 
 /** Applies the hints to a value that was just unpacked, and returns it. A faulty peer can send any hints. */
@@ -51,11 +51,11 @@ export function applyHints(root: unknown, hints: readonly unknown[]): unknown {
 
     const isHinted = skipped++ === Math.floor(hint / KIND_COUNT)
     if (isHinted) [next, skipped] = [next + 1, 0]
-    const isContainer = typeof value === 'object' && value !== null && !isBytes(value)
-    if (!isContainer) return isHinted ? restored(value, hint % KIND_COUNT) : value
+    if (Object(value) !== value || isBytes(value)) return isHinted ? restored(value, hint % KIND_COUNT) : value
 
     const container = value as Record<string | number, unknown>
-    for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) container[key] = visit(container[key])
+    for (const key of Array.isArray(value) ? value.keys() : Object.keys(container))
+      container[key] = visit(container[key])
     return container
   }
   return visit(root)
