@@ -14,3 +14,9 @@ const contextAtImport = new AsyncResource('rollcall')
 export function detached<Result>(task: () => Result): Result {
   return contextAtImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))
 }
+
+/** Returns a function that calls `task` in the async context that's active now, as a timer of Node.js would. */
+export function inCurrentContext<Result>(task: () => Result): () => Result {
+  const context = new AsyncResource('rollcall')
+  return () => context.runInAsyncScope(task)
+}

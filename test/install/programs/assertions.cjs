@@ -1,36 +1,45 @@
-// The simulator has to recognize the errors of a test runner's `expect`, and only the real runner can show that.
+// A test that's wrong inside a callback has to fail under each test runner, and only the real runner can show that.
 const { once } = require('node:events')
 
-/** Declares tests with the `test` and `expect` of Jest or Vitest. `mock` is `jest.fn` or `vi.fn`. */
-exports.testAssertions = (Cluster, { test, expect, mock }) => {
-  expect.extend({ toBeOdd: (number) => ({ pass: number % 2 === 1, message: () => `${number} is even` }) })
+/** For each kind of callback, hands one to the member, and makes the member call it. */
+const KINDS = {
+  'event listener': ({ membership }, call) => membership.on('user-event', call),
+  'watch listener': ({ membership }, call) => membership.watch(call),
+  'onEvent listener': ({ membership }, call) => membership.onEvent('go', call),
+  'onQuery listener': ({ membership }, call) => membership.serf.onQuery('go', call),
+  'onMessage handler': ({ membership }, call) => membership.onMessage('go', call),
+  'whileOwner task': ({ membership }, call) => membership.whileOwner('job', call),
+  'seeds function': ({ membership }, call) => void membership.join(call),
+  timer: ({ clock }, call) => clock.after(10, call),
+}
 
-  /** Runs `task` with `whileOwner`, and resolves to the error that fails the run, if there is one. */
-  async function failureOf(task) {
-    const sim = new Cluster({ seed: 1, service: ({ membership }) => membership.whileOwner('job', task) })
+/** @param test the runner's function that declares a test. `checkEqual` is an assertion that its users would write */
+exports.testAssertions = (Cluster, test, checkEqual) => {
+  /** Resolves to the error that fails the run, if there is one. */
+  async function failureOf(use, call, expectedErrors) {
+    const sim = new Cluster({ seed: 1, expectedErrors, service: (setup) => setup })
     await sim.start(1)
+    const member = sim.member('m-1')
+    use(sim.service('m-1'), call)
+    void member.sendEvent('go')
+    void member.send('m-1', 'go')
+    member.serf.query('go')
     return sim
       .run(2000)
       .then(() => sim.close())
       .catch((error) => error)
   }
 
-  const failedAssertions = {
-    'a matcher': () => expect(1).toBe(2),
-    'a custom matcher': () => expect(2).toBeOdd(),
-    'a matcher that gets the wrong type': () => expect(undefined).toBeGreaterThan(0),
-    resolves: () => expect(Promise.reject(new Error('down'))).resolves.toBe(1),
-    'a matcher after a promise of Node.js': (signal) => once(signal, 'abort').then(() => expect(1).toBe(2)),
-  }
-  for (const [title, task] of Object.entries(failedAssertions)) {
-    test(`${title} fails a simulated run`, async () => {
-      expect((await failureOf(task))?.name).toBe('SimulationError')
+  for (const [kind, use] of Object.entries(KINDS)) {
+    test(`a failed assertion in an async ${kind} fails a simulated run, unless it's declared`, async () => {
+      const call = async () => checkEqual(1, 2)
+      checkEqual((await failureOf(use, call))?.message.split(':')[0], `m-1's ${kind} threw`)
+      checkEqual(await failureOf(use, call, () => true), undefined)
     })
   }
 
-  test("a mock's error doesn't fail a simulated run", async () => {
-    const task = mock().mockRejectedValue(new TypeError('down'))
-    expect(await failureOf(task)).toBeUndefined()
-    expect(task).toHaveBeenCalled()
+  test('so does one after a promise of Node.js', async () => {
+    const task = (signal) => once(signal, 'abort').then(() => checkEqual(1, 2))
+    checkEqual((await failureOf(KINDS['whileOwner task'], task))?.name, 'SimulationError')
   })
 }

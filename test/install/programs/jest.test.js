@@ -8,7 +8,7 @@ const { testAssertions } = require('./assertions.cjs')
 const { smoke } = require('./smoke.cjs')
 
 test('smoke', () => smoke(Membership, Cluster))
-testAssertions(Cluster, { test, expect, mock: jest.fn })
+testAssertions(Cluster, test, (actual, expected) => expect(actual).toBe(expected))
 
 // Jest runs a test in its own context, in which the errors of Node.js aren't instances of `Error`. Each of these tests
 // needs rollcall to read the code of such an error.

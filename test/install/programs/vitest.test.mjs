@@ -1,8 +1,8 @@
 import { Membership } from 'rollcall'
 import { Cluster } from 'rollcall/sim'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { testAssertions } from './assertions.cjs'
 import { smoke } from './smoke.cjs'
 
 test('smoke', () => smoke(Membership, Cluster))
-testAssertions(Cluster, { test, expect, mock: vi.fn })
+testAssertions(Cluster, test, (actual, expected) => expect(actual).toBe(expected))

@@ -1,6 +1,7 @@
 // A test with a mistake in it must fail with a clear error, instead of passing or hanging (docs/guide/testing.md).
-// test/install has the assertions of the real Jest and Vitest, and test/slow/sim/stopped-time.test.ts the long loops.
+// test/install has the real test runners, and test/slow/sim/stopped-time.test.ts the long loops.
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { type Membership, OptionsError, StorageError, TimeoutError } from '../../../src/index.ts'
@@ -23,88 +24,130 @@ function causedBy(cause: unknown): (error: unknown) => boolean {
 describe('an error in a callback', () => {
   interface Place {
     /** Hands the callback to the member, and makes the member call it. */
-    use(member: Membership, callback: () => never | Promise<never>): Promise<unknown>
-    /** Where an ordinary error shows: in the transcript, or in the result of `use`. */
-    readonly shownAs: RegExp
+    use(member: Membership, callback: () => never | Promise<never>, clock: ServiceSetup['clock']): Promise<unknown>
+    /** Where a declared error shows: in the transcript, or in the result of `use`. */
+    readonly shownAs?: RegExp
   }
 
   const places: Record<string, Place> = {
-    whileOwner: {
+    'whileOwner task': {
       use: async (member, callback) => member.whileOwner('job', callback),
       shownAs: /task-failed: .*disk full/,
     },
-    onMessage: {
+    'onMessage handler': {
       use(member, callback) {
         member.onMessage('save', callback)
         return member.send('m-1', 'save').catch(String)
       },
       shownAs: /RemoteError: .*disk full/,
     },
-    onEvent: {
+    'onEvent listener': {
       use(member, callback) {
         member.onEvent('save', callback)
         return member.sendEvent('save')
       },
       shownAs: /event-invalid: .*disk full/,
     },
-    onQuery: {
+    'onQuery listener': {
       use(member, callback) {
         member.serf.onQuery('save', callback)
         return member.serf.query('save').collect()
       },
       shownAs: /event-invalid: .*disk full/,
     },
-    'a seeds function': {
+    'seeds function': {
       use: async (member, callback) => (await member.join(callback)).failed[0]?.error,
       shownAs: /Error: disk full/,
     },
+    'event listener': { use: (member, callback) => member.on('user-event', callback).sendEvent('save') },
+    'watch listener': { use: async (member, callback) => member.watch(callback) },
+    timer: { use: async (_, callback, clock) => clock.after(10, callback) },
   }
 
   for (const [title, { use, shownAs }] of Object.entries(places)) {
     for (const when of ['immediately', 'after an await']) {
       /** Makes the callback throw `error`, and returns what a test can see afterwards. */
-      const run = async (error: unknown): Promise<string> => {
-        const sim = await settled(1)
+      const run = async (error: unknown, expectedErrors = (_: unknown) => false): Promise<string> => {
+        const sim = await settled(1, { expectedErrors, service: (setup) => setup })
         const fail = (): never => {
           throw error
         }
         const callback = when === 'immediately' ? fail : () => sim.sleep(50).then(fail)
-        const result = await sim.finish(use(sim.member('m-1'), callback))
+        // `watch` throws the error of its first call.
+        const result = await sim.finish(use(sim.member('m-1'), callback, sim.service('m-1').clock).catch(String))
         await sim.run(5000)
         return `${result}\n${sim.transcript}`
       }
 
-      it(`fails the run if it's a failed assertion: ${title}, ${when}`, async () => {
-        const error = new assert.AssertionError({ message: 'two owners' })
-        await assert.rejects(run(error), causedBy(error))
+      it(`fails the run: ${title}, ${when}`, async () => {
+        const error = new TypeError('two owners')
+        const failure = await run(error).catch((thrown) => thrown)
+        assert.ok(causedBy(error)(failure))
+        assert.match(failure.message, new RegExp(`^m-1's ${title} threw: two owners\n.* expectedErrors`))
       })
 
-      it(`is handled as in production otherwise: ${title}, ${when}`, async () => {
-        assert.match(await run(new Error('disk full')), shownAs)
+      it(`is handled as in production if it's declared: ${title}, ${when}`, async () => {
+        const error = new Error('disk full')
+        const seen: unknown[] = []
+        const shown = await run(error, (each) => seen.push(each) > 0 && each === error)
+        assert.ok(seen.length > 0)
+        if (shownAs !== undefined) assert.match(shown, shownAs)
       })
     }
   }
 
-  const errorAt = (file: string): Error =>
-    Object.assign(new TypeError('no'), { stack: `TypeError: no\n    at keys (<anonymous>)\n    at f (${file}:1:2)` })
-  const errors: readonly [title: string, error: unknown, failsRun: boolean][] = [
-    ['sim.error', new Cluster({ seed }).error('two owners'), true],
-    ["Jest's matchers", Object.assign(new Error('2 is even'), { matcherResult: { pass: false } }), true],
-    ["Jest's type checks", new TypeError('\u001b[2mexpect(\u001b[22mreceived).toHaveLength(expected)'), true],
-    ["Vitest's type checks", errorAt('file:///app/node_modules/@vitest/expect/dist/index.js'), true],
-    ['another package', errorAt('file:///app/node_modules/pg/lib/client.js'), false],
-    ['a version conflict', Object.assign(new Error('conflict'), { expected: 1, actual: 2 }), false],
-    ['throw undefined', undefined, false],
-  ]
-  for (const [title, error, failsRun] of errors) {
-    it(`${failsRun ? 'fails' : "doesn't fail"} the run if it comes from ${title}`, async () => {
-      const sim = await settled(1, {
-        service: ({ membership }) => membership.onEvent('save', () => Promise.reject(error)),
-      })
-      const run = sim.finish(sim.member('m-1').sendEvent('save')).then(() => sim.close())
-      await (failsRun ? assert.rejects(run, causedBy(error)) : run)
+  const aborted = new DOMException('stopped', 'AbortError')
+  for (const [title, error] of Object.entries({
+    undefined,
+    'a string': 'no',
+    'an AbortError without an abort': aborted,
+  })) {
+    it(`fails the run even if it's ${title}`, async () => {
+      const sim = await settled(1)
+      sim.member('m-1').whileOwner('job', () => Promise.reject(error))
+      await assert.rejects(sim.run(2000), causedBy(error))
     })
   }
+
+  it("doesn't fail the run if it's the AbortError of an aborted task", async () => {
+    const sim = await settled(1, {
+      service: ({ membership, clock }) => membership.whileOwner('job', (signal) => clock.sleep(60_000, signal)),
+    })
+    await sim.run(2000)
+    await assert.doesNotReject(sim.close())
+  })
+
+  it('fails the run from a later call of a watch listener, and from an async interval', async () => {
+    const sim = await settled(2, { service: (setup) => setup })
+    sim.member('m-1').watch(async ({ removed }) => assert.deepEqual(removed, []))
+    sim.crash('m-2')
+    await assert.rejects(sim.run(5000), /m-1's watch listener threw/)
+
+    sim.service('m-1').clock.every(10, async () => assert.fail('no'))
+    await assert.rejects(sim.run(100), /m-1's timer threw: no/)
+  })
+
+  it('is not declared by a predicate that is async, throws or is no function', async () => {
+    for (const expectedErrors of [async () => false, () => assert.fail('no')]) {
+      const sim = await settled(1, { expectedErrors: expectedErrors as never })
+      sim.member('m-1').whileOwner('job', () => Promise.reject(new Error('disk full')))
+      await assert.rejects(sim.run(2000), SimulationError)
+    }
+    assert.throws(() => new Cluster({ seed, expectedErrors: /full/ as never }), { option: 'expectedErrors' })
+  })
+
+  it('ends an await using block as itself, if several tasks fail at one time', async () => {
+    const error = new Error('two owners')
+    const block = async (): Promise<void> => {
+      await using sim = await settled(2, { service: (setup) => setup })
+      for (const name of sim.names) {
+        sim.member(name).on('closed', () => assert.fail(error))
+        sim.service(name).clock.after(10, () => Promise.reject(error))
+      }
+      await sim.run(1000)
+    }
+    await assert.rejects(block(), causedBy(error))
+  })
 
   it('fails the wait that it ends, so that it counts even without close', async () => {
     const sim = await settled(2)
@@ -168,6 +211,34 @@ describe('an error in a callback', () => {
   it("still lets the member reject a callback that isn't a function", async () => {
     await using sim = await settled(1)
     assert.throws(() => sim.member('m-1').onMessage('save', 'handler' as never), OptionsError)
+  })
+})
+
+describe('a callback', () => {
+  it("doesn't start after an earlier one has crashed its process", async () => {
+    const sim = await settled(2)
+    const calls: unknown[] = []
+    sim.member('m-2').onMessage('write', (count) => calls.push(count) === 2 && sim.crash('m-2'))
+    await sim.finish(Promise.allSettled([1, 2, 3, 4].map((count) => sim.member('m-1').send('m-2', 'write', count))))
+
+    const member = sim.member('m-1')
+    member.on('user-event', () => sim.crash('m-1')).on('user-event', () => calls.push('second listener'))
+    void member.sendEvent('deploy')
+    await sim.close()
+    assert.deepEqual(calls, [1, 2])
+  })
+
+  it('of a timer runs in the async context that has set the timer', async () => {
+    await using sim = await settled(1, { service: (setup) => setup })
+    const { clock } = sim.service('m-1')
+    const tenant = new AsyncLocalStorage<string>()
+    const seen: unknown[] = []
+    const note = () => seen.push(tenant.getStore())
+    const stop = tenant.run('acme', () => clock.every(10, note))
+    tenant.run('other', () => clock.after(15, note))
+    await sim.run(25)
+    stop()
+    assert.deepEqual(seen, ['acme', 'other', 'acme'])
   })
 })
 

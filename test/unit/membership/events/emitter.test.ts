@@ -208,5 +208,12 @@ describe('a listener', () => {
 
 function setUp(): { emitter: GuardedEmitter; errors: unknown[]; calls: string[] } {
   const errors: unknown[] = []
-  return { emitter: new GuardedEmitter((error) => void errors.push(error)), errors, calls: [] }
+  const run = (call: () => unknown): void => {
+    try {
+      call()
+    } catch (error) {
+      errors.push(error)
+    }
+  }
+  return { emitter: new GuardedEmitter(run), errors, calls: [] }
 }

@@ -130,7 +130,7 @@ function setUp(hasListener = true) {
     nameAt: ({ key }: Address) => (key === '10.0.0.2:7946' ? 'old' : undefined),
   }
   const command = <Result>(call: (serf: Serf) => Result): Result => call(serf as unknown as Serf)
-  const queries = new Queries({ command, warn: () => {} })
+  const queries = new Queries({ driver: { command, warn: () => {} }, host: { defer: () => {} } })
   queries.listen(hasListener ? 'load' : 'other', () => {})
   return { queries, requests, responses, cancelled }
 }
@@ -282,7 +282,7 @@ describe('queries', () => {
       control.abort()
       return result
     }
-    const queries = new Queries({ command, warn: () => {} })
+    const queries = new Queries({ driver: { command, warn: () => {} }, host: { defer: () => {} } })
     assert.equal(queries.send('load', undefined, { signal: control.signal }).outcome, 'cancelled')
   })
 
@@ -374,7 +374,10 @@ describe('an incoming query', () => {
         },
       } as unknown as Serf
       const command = <Result>(call: (serf: Serf) => Result): Result => call(serf)
-      return incoming(new Queries({ command, warn: () => {} }), received()).respond('x')
+      return incoming(
+        new Queries({ driver: { command, warn: () => {} }, host: { defer: () => {} } }),
+        received(),
+      ).respond('x')
     }
     for (const error of [new ClosedError(), new TransportError('answered'), new TimeoutError('late')])
       assert.equal(respond(error), false)
