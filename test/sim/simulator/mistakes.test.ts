@@ -269,6 +269,28 @@ describe('a check of the owners after every step', () => {
     })
   }
 
+  it("doesn't change the transcript of a busy member, or of one that has lost its quorum", async () => {
+    const transcriptOf = async (isChecked: boolean): Promise<string> => {
+      let sim: Cluster | undefined
+      const afterStep = (name: string) =>
+        isChecked && sim?.member(name).isOwner('job') === sim?.member(name).stats().ownsKeys
+      sim = await settled(3, { transcript: 'packets', options: { expectedMembers: 3 }, observer: { afterStep } })
+      sim.busy('m-2', 300)
+      sim.partition([['m-1', 'm-2'], ['m-3']])
+      await sim.run(25_000)
+      return sim.transcript
+    }
+    assert.ok((await transcriptOf(true)) === (await transcriptOf(false)))
+  })
+
+  it("gets false from a member that hasn't noticed its long pause yet", async () => {
+    await using sim = await settled(2)
+    const owner = sim.names.find((name) => sim.member(name).isOwner('job')) as string
+    await sim.run(10)
+    sim.pause(owner)
+    await sim.until(() => !sim.member(owner).isOwner('job'), { everyMs: 0, withinMs: 4000 })
+  })
+
   it('still follows a step that a check has scheduled for a later time', async () => {
     await using sim = await settled(1)
     const startedAt = sim.now
@@ -288,7 +310,7 @@ describe('a check of the owners after every step', () => {
     const afterStep = (name: string): unknown => sim.member(name).isOwner('job')
     await using sim: Cluster = new Cluster({ seed, observer: { afterStep } })
     await sim.start(2)
-    await sim.run(5000) // Its last step is the task that `isOwner` has deferred.
+    await sim.run(5000)
 
     const before = sim.now
     await sim.until(() => true, { everyMs: 0 })
