@@ -1,0 +1,69 @@
+// Detects that the owners of keys have changed, and emits `owners-changed`.
+//
+// The list of possible owners can change without an event: a member loses its keys some time after it was suspected,
+// for example. So a timer compares the list with the previous one. Each run of that timer is a "check", which also
+// updates the tasks (while-owner.ts).
+import type { Member } from '../../serf/members.ts'
+import type { Context } from '../context.ts'
+import { type Candidates, CHECK_MS, type OwnerTasks } from './while-owner.ts'
+
+export class OwnerChecks {
+  readonly #context: Context
+  readonly #ownership: Candidates
+  readonly #tasks: OwnerTasks
+  /** The members that could own keys at the last check: those of all roles, and then those of this member's role. */
+  #owners: readonly Member[] = []
+  #isScheduled = false
+
+  constructor(context: Context, ownership: Candidates, tasks: OwnerTasks) {
+    this.#context = context
+    this.#ownership = ownership
+    this.#tasks = tasks
+  }
+
+  /**
+   * Schedules the next check, if there's a task or a listener for `owners-changed`. Call this when the member has
+   * started, and whenever a task or a listener is added.
+   */
+  schedule(): void {
+    const isNeeded = this.#tasks.needsChecks || this.#context.events.hasListener('owners-changed')
+    if (!isNeeded || this.#isScheduled || !this.#context.isRunning()) return
+
+    this.#isScheduled = true
+    this.#context.driver.schedule('owner-checks', CHECK_MS, () => this.#check())
+  }
+
+  /**
+   * Call this when this member has given up its keys because of a pause. When it gets them back, `owners-changed` must
+   * be emitted again, even if the owners are the same as before. So we forget them, and a later check sees a change.
+   */
+  paused(): void {
+    this.#ownersChanged([])
+    this.schedule()
+  }
+
+  #check(): void {
+    this.#isScheduled = false
+    if (!this.#context.isRunning()) return
+
+    // After a change of role, the second list can change while the first stays the same (`ownersWithOwnRole`).
+    const turn = this.#ownership.peekTurn()
+    const owners = [
+      ...this.#ownership.possibleOwners({ tags: {} }, { warns: this.#tasks.needsChecks, includesAgents: true }, turn),
+      ...this.#ownership.possibleOwners(undefined, { warns: false }, turn),
+    ]
+    const isSame = (member: Member, index: number): boolean =>
+      member.name === this.#owners[index]?.name && member.tags === this.#owners[index]?.tags
+    if (owners.length !== this.#owners.length || !owners.every(isSame)) this.#ownersChanged(owners)
+
+    // `OwnerTasks.paused` alone decides what a pause does to the tasks.
+    this.#tasks.update({ ...turn, pausedMs: 0 })
+    this.schedule()
+  }
+
+  #ownersChanged(owners: readonly Member[]): void {
+    this.#owners = owners
+    this.#tasks.recheckAll()
+    this.#context.events.emit({ type: 'owners-changed' })
+  }
+}
