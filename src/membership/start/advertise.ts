@@ -72,5 +72,5 @@ export function allowedRanges(
   const ownIps = [...host.ownAddresses(), advertise?.ip ?? bind.ip].map(shortestIp)
   const ownPublicIps = ownIps.filter((ip) => kindOf(ip) === 'public')
   const singleAddressRanges = ownPublicIps.map((ip) => ({ ip, bits: 8 * ip.length }))
-  return [...NOT_PUBLIC, ...singleAddressRanges]
+  return [...NOT_PUBLIC, ...singleAddressRanges].map((range) => ({ ...range, isDefault: true }))
 }
