@@ -56,22 +56,17 @@ export class ParallelLimit {
 
   #fillFreeSlots(): void {
     while (this.#slotHolders.size < this.#slotCount && this.#queue.length > 0) {
-      const startNext = this.#queue.shift()
-      startNext?.()
+      this.#queue.shift()?.()
     }
   }
 
   /** Gives a contact a slot for `SLOW_MS`, and then checks whether the contact may keep that slot. */
   #holdSlot(contact: Contact, checksLeft: number): void {
     const cancelCheck = this.#driver.after(SLOW_MS, () => {
-      if (!contact.isConnected()) {
-        this.#slotCount = Math.min(this.#slotCount + 1, MAX_SLOTS)
-        this.#releaseSlot(contact)
-      } else if (checksLeft > 1) {
-        this.#holdSlot(contact, checksLeft - 1)
-      } else {
-        this.#releaseSlot(contact)
-      }
+      if (!contact.isConnected()) this.#slotCount = Math.min(this.#slotCount + 1, MAX_SLOTS)
+
+      if (contact.isConnected() && checksLeft > 1) this.#holdSlot(contact, checksLeft - 1)
+      else this.#releaseSlot(contact)
     })
     this.#slotHolders.set(contact, cancelCheck)
   }
