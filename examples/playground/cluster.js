@@ -25,8 +25,8 @@ export const busy = new Set()
 export let splitAt = 0
 /** The last button press, and the owners before it. */
 let last = { sentence: '', owners: '' }
-const pressed = []
-let replay = []
+/** The button presses of this run, including those that a replay has yet to play. */
+let presses = []
 
 // A link holds the seed and the time of each button press: #seed=7&5120.5=kill+web-1&9480.5=split
 const [[, seed] = [], ...recorded] = new URLSearchParams(location.hash.slice(1))
@@ -109,30 +109,33 @@ const BUTTONS = ['split', ...NAMES.flatMap((name) => [`kill ${name}`, `busy ${na
 
 /** Presses one of `BUTTONS`, canceling any replay. */
 export function press(button) {
-  for (const cancel of replay.splice(0)) cancel()
+  for (const { isReplay, cancel } of presses) if (isReplay) cancel()
+  presses = presses.filter(({ isReplay, hasPlayed }) => hasPlayed || !isReplay)
   // The job runs on whole milliseconds, so press between them to keep the order the same in a replay.
-  pressAt(Math.floor(sim.now) + 1.5, button)
+  pressAt(Math.floor(sim.now) + 1.5, button, { isReplay: false })
 }
 
-function pressAt(at, button) {
-  return sim.at(at, () => {
+function pressAt(at, button, { isReplay }) {
+  const step = { at, button, isReplay, hasPlayed: false }
+  presses.push(step)
+  step.cancel = sim.at(at, () => {
     const [action, name] = button.split(' ')
     const before = [...owners].join()
     last = { sentence: ACTIONS[action](name), second: currentSecond(), name, owners: before }
-    pressed.push([at, button])
+    step.hasPlayed = true
   })
 }
 
 /** The URL fragment that replays this run. */
 export function link() {
-  return `#${new URLSearchParams([['seed', sim.seed], ...pressed])}`
+  return `#${new URLSearchParams([['seed', sim.seed], ...presses.map(({ at, button }) => [at, button])])}`
 }
 
 /** Starts the instances and replays any button presses in the URL. */
 export async function start() {
   await sim.start(NAMES)
   const steps = recorded.filter(([at, button]) => at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button))
-  replay = steps.map(([at, button]) => pressAt(Number(at), button))
+  for (const [at, button] of steps) pressAt(Number(at), button, { isReplay: true })
   if (steps.length > 0) last.sentence = 'This is a replay.'
   await sim.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - sim.now)
 }

@@ -26,6 +26,8 @@ const PACKET_MS = 600
 const STEP_MS = 50
 /** Caps each step, so the cluster doesn't catch up on the time the tab was hidden. */
 const MAX_STEP_MS = 100
+/** A second press of a button within this time is part of a double tap, and would undo the first. */
+const DOUBLE_TAP_MS = 500
 
 await start()
 
@@ -140,13 +142,17 @@ async function share({ target }) {
   )
 }
 
-document.onclick = ({ target }) => {
-  if (!target.value) return
+let lastPress = { button: '', at: 0 }
+document.onclick = ({ target, timeStamp }) => {
+  const isDoubleTap = target.value === lastPress.button && timeStamp - lastPress.at < DOUBLE_TAP_MS
+  if (!target.value || isDoubleTap) return
+  lastPress = { button: target.value, at: timeStamp }
   press(target.value)
   find('#share').textContent = 'Copy link' // the copied link doesn't include this press
 }
 find('#share').onclick = share
-window.onhashchange = () => location.reload()
+// Unlike `hashchange`, this also fires for a link that's the same as the page's address.
+window.onpopstate = () => location.reload()
 
 sim.simulation.network.links.addRule((packet) => {
   packets.push(packet)

@@ -1,6 +1,6 @@
 // examples/playground in a real browser. Needs `chromium`.
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
@@ -38,6 +38,7 @@ test('lists the last 40 member events, and which instance got each', { timeout: 
   await shown(page, /web-1 got member-join +web-2/, EVENTS)
   await press('kill web-2')
   for (const peer of [1, 3, 4, 5]) await shown(page, new RegExp(`web-${peer} got member-dead +web-2`), EVENTS)
+  await wait(500) // or it would count as a double tap
   await press('kill web-2') // restarts it
   await shown(page, /member-dead +web-2.*web-1 got member-join +web-2/s, EVENTS)
   await press('split')
@@ -46,6 +47,40 @@ test('lists the last 40 member events, and which instance got each', { timeout: 
   await press('split') // heals it
   await shown(page, /member-dead +web-5.*web-1 got member-join +web-5/s, EVENTS)
   assert.equal(await page.evaluate(`document.querySelectorAll('[role=log] b').length`), 40)
+})
+
+test('a double tap kills, and a copied link has the whole run and plays in the same tab', {
+  timeout: 300_000,
+}, async (t) => {
+  const [url] = await startPlayground(t)
+  const open = await startBrowser(t)
+  const steps = 'seed=7&5000.5=kill+web-1&900000.5=split'
+  const page = await open(`${url}#${steps}`)
+  const copyLink = () => page.evaluate(`document.querySelector('#share').click(), location.hash`)
+  await shown(page, /^web-1 was killed/)
+  assert.equal(await copyLink(), `#${steps}`)
+
+  // A press ends the replay, so the split never happens.
+  await page.evaluate(`for (const tap of [1, 2]) document.querySelector('[value="kill web-2"]').click()`)
+  await shown(page, /^web-2 was killed/)
+  const link = String(await copyLink())
+  assert.match(link, /^#seed=7&5000\.5=kill\+web-1&[\d.]+=kill\+web-2$/)
+
+  await page.evaluate('window.isOldRun = true')
+  await page.send('Page.navigate', { url: `${url}/${link}` })
+  await shown(page, /^undefined$/, 'window.isOldRun')
+  await shown(page, /^web-2 was killed/)
+})
+
+test('says how to pick another port if its own is taken', { timeout: 300_000 }, async (t) => {
+  const [url] = await startPlayground(t)
+  const { status, stderr } = spawnSync(process.execPath, ['--import', 'tsx', 'examples/playground/main.ts'], {
+    cwd: await examplesPlace(),
+    env: { ...process.env, PORT: new URL(url).port },
+    encoding: 'utf8',
+  })
+  assert.equal(status, 1)
+  assert.match(stderr, /^The port is in use\. Pick another, as in PORT=7901/m)
 })
 
 test('without the site, the logo loads and links to the README', { timeout: 300_000 }, async (t) => {
