@@ -54,17 +54,23 @@ function subnetOf(host: string): BlockList {
 
 function respondToQueries(socket: Socket, { host, port }: Member, service: string, lan: BlockList): mdns.MulticastDNS {
   const name = `${host.replaceAll('.', '-')}-${port}.${service}`
+  const ttl = 10 // seconds: the most for a response to a one-shot query (RFC 6762, 6.7). 0 would withdraw a record
   const answers: mdns.ResponseOutgoingPacket['answers'] = [
-    { type: 'PTR', name: service, data: name },
-    { type: 'SRV', name, data: { target: name, port } },
-    { type: 'TXT', name, data: 'rollcall' }, // Serf ignores a member without one
-    { type: 'A', name, data: host },
+    { type: 'PTR', name: service, ttl, data: name },
+    { type: 'SRV', name, ttl, data: { target: name, port } },
+    { type: 'TXT', name, ttl, data: 'rollcall' }, // Serf ignores a member without one
+    { type: 'A', name, ttl, data: host },
   ]
 
   const responder = mdnsOn(socket, { bind: false, interface: host }, lan)
   responder.on('error', () => {}) // the caller handles a failed bind
   responder.on('query', ({ id, questions = [] }, sender) => {
-    if (questions.some((question) => question.name === service)) responder.respond({ id, answers }, sender)
+    const question = questions.find((each) => each.name === service)
+    if (question === undefined) return
+
+    // A query from any other port is a plain DNS query, whose response repeats its question.
+    const response = { id, answers, questions: sender.port === GROUP.port ? [] : [question] }
+    responder.respond(response, sender)
   })
   return responder
 }

@@ -15,10 +15,14 @@ const FORK_THREE = `const cluster = require('node:cluster')
   cluster.setupPrimary({ exec: process.argv[1], execArgv: [] })
   for (let count = 0; count < 3; count++) cluster.fork()`
 
-/** Sends a single query, and prints each member's port. The arguments are the program and this machine's address. */
+/**
+ * Sends a single query, and prints each member's port, the repeated question and the TTLs. The arguments are the
+ * program and this machine's address.
+ */
 const QUERY_ONCE = `const [, program, host] = process.argv
   const client = require('node:module').createRequire(program)('multicast-dns')({ port: 0, interface: host })
-  client.on('response', ({ answers }) => console.log('response from ' + answers[1].data.port))
+  client.on('response', ({ answers, questions }) =>
+    console.log('response from', answers[1].data.port, 'to', questions[0]?.name, answers.map(({ ttl }) => ttl).join()))
   client.query([{ name: '_serf_web._tcp.local', type: 'PTR' }], { address: '224.0.0.251', port: 5353 })`
 
 let program = ''
@@ -60,7 +64,8 @@ describe('mdnsSeeds', { skip: await lacksNamespaces(), concurrency: 2 }, () => {
     await workers.prints(/("isReady":true,"size":3.*){3}/s)
 
     const client = lan.start(2, [process.execPath, '--eval', QUERY_ONCE, program, lan.machine(2).host])
-    for (const port of [7946, 7947, 7948]) await client.prints(new RegExp(`response from ${port}`))
+    for (const port of [7946, 7947, 7948])
+      await client.prints(new RegExp(`response from ${port} to _serf_web._tcp.local 10,10,10,10`))
   })
 
   it('a member finds a Serf agent', LIMIT, async (t) => {
