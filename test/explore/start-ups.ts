@@ -63,7 +63,7 @@ class StartUpRun {
   #beganAt = Number.POSITIVE_INFINITY
 
   constructor(plan: StartUp, transcript: TranscriptDetail) {
-    this.world = new World(plan.seed, transcript)
+    this.world = new World(plan.seed, transcript).expectErrors(/the name server is down|can't resolve/)
     this.#plan = plan
     const { running, newcomers, restart, perMachine, blocks, outage, lastingFault } = plan
     const ipAt = (net: number, at: number): string => `10.${net}.0.${1 + Math.floor(at / perMachine)}`

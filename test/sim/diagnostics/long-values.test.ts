@@ -87,7 +87,7 @@ scenario('a message without a handler gets its advice first, and then all ten ta
 })
 
 scenario("a handler's error keeps its cause after a long message name, and both cuts are marked", async (world) => {
-  const [sender, receiver] = (await deploy(world, [1, 2])) as [Pod, Pod]
+  const [sender, receiver] = (await deploy(world.expectErrors(/^deadlock/), [1, 2])) as [Pod, Pod]
   const name = `${SERVICE_NAME}/${podName(2)}`
   receiver.onMessage(name, () => Promise.reject(new Error(`deadlock in: ${'select "id", '.repeat(1000)}`)))
 
@@ -96,7 +96,7 @@ scenario("a handler's error keeps its cause after a long message name, and both 
 })
 
 scenario('a long error that ends in a request ID is reported whole, and still backs off', async (world) => {
-  const [pod] = (await deploy(world, [1])) as [Pod]
+  const [pod] = (await deploy(world.expectErrors(/^failed query/), [1])) as [Pod]
   pod.onEvent('order', (requestId) => {
     throw new Error(`failed query: ${'select "orders"."id", '.repeat(30)} request=${requestId}`)
   })

@@ -1,10 +1,12 @@
 // The application may edit the events, lists and results that it's handed, and neither rollcall nor another listener
 // notices (docs/reference/events.md).
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { EVENT_NAMES } from '../../../src/membership/events/events.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
+import { withMessage } from '../support/errors.ts'
 import { seeds } from '../support/seeds.ts'
 
 /** The docs say that listeners share the values of these fields. */
@@ -39,7 +41,11 @@ async function useEverything(seed: number, edit: (value: unknown) => void): Prom
     edit(value)
   }
 
-  const cluster = new Cluster({ seed, options: { secretKey: new Uint8Array(32).fill(7) } })
+  const cluster = new Cluster({
+    seed,
+    options: { secretKey: new Uint8Array(32).fill(7) },
+    expectedErrors: withMessage(/a bug in the listener/),
+  })
   await cluster.start(4)
   const local = cluster.member('m-1')
 

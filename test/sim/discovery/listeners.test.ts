@@ -1,10 +1,13 @@
 // When listeners are called (docs/reference/events.md#guarantees).
+
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Membership } from '../../../src/index.ts'
+import { withMessage } from '../support/errors.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 3 }
+const throwing = { ...setup, expectedErrors: withMessage(/from the listener/) }
 
 describe('events never nest', () => {
   itForEachSeed('destroy() in a listener keeps the order for later listeners and for watch', setup, async (cluster) => {
@@ -45,7 +48,7 @@ describe('events never nest', () => {
     assert.deepEqual(calls, ['b is dead', 'destroy() returned', 'b is left'])
   })
 
-  itForEachSeed('an event that the first call of a watch causes comes after that call', setup, async (cluster) => {
+  itForEachSeed('an event that the first call of a watch causes comes after that call', throwing, async (cluster) => {
     await cluster.start(['a', 'b'])
     await cluster.run(3000)
     cluster.crash('b')

@@ -1,5 +1,5 @@
-// Two clusters in one machine's port range merge (docs/reference/limits.md#joining), and looking for the second one
-// doesn't harm whatever else has a port there.
+// Two clusters in one machine's port range merge (docs/internals/joining-and-draining.md), and looking for the second
+// one doesn't harm whatever else has a port there.
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { MembershipOptions } from '../../../src/index.ts'

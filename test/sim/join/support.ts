@@ -1,5 +1,6 @@
 // Members with addresses, seeds and DNS names of the test's choice, and a record of what each one dials. Several
 // can share a machine, and each has its own event loop.
+
 import { it } from 'node:test'
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
@@ -8,6 +9,7 @@ import { EventLoop } from '../../../src/sim/machine/event-loop.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
+import { withMessage } from '../support/errors.ts'
 import { seeds } from '../support/seeds.ts'
 
 /** With these options, a member opens connections only to its seeds, and to the peers that watch it. */
@@ -35,9 +37,12 @@ export class World extends Cluster {
   readonly loopbackIps = new Set(['127.0.1.1'])
   readonly #machines = new Map<string, Machine>()
   readonly #lagRandom = this.simulation.random('lag')
+  readonly #expectedMessages: RegExp[]
 
   constructor(seed = 1, transcript: TranscriptDetail = 'off') {
-    super({ seed, transcript })
+    const expected: RegExp[] = []
+    super({ seed, transcript, expectedErrors: (error) => expected.some((pattern) => withMessage(pattern)(error)) })
+    this.#expectedMessages = expected
 
     // The network hands a packet to the event loop of the machine that it finds for the address. So for a bound port,
     // it has to find the machine as that port's process sees it (`#withOwnLoop`).
@@ -47,6 +52,12 @@ export class World extends Cluster {
       const machine = machineAt(address)
       return machine?.sockets.get(address.port)?.machine ?? machine
     }
+  }
+
+  /** Declares the errors with such a message, like `expectedErrors`. */
+  expectErrors(pattern: RegExp): this {
+    this.#expectedMessages.push(pattern)
+    return this
   }
 
   /** Returns the machine with this IP address, which refuses connections from now on. Other addresses are silent. */
