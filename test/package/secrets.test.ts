@@ -37,7 +37,11 @@ it('the trace says why a member is dead', async () => {
 })
 
 it('no error class, warning or trace shows a secret key', async () => {
-  const cluster = new Cluster({ seed: 1, options: { secretKey: [KEY_32, KEY_16], keyringPath: 'keys', logger } })
+  const cluster = new Cluster({
+    seed: 1,
+    options: { secretKey: [KEY_32, KEY_16], keyringPath: 'keys', logger },
+    expectedErrors: (error) => String(error) === 'Error: no',
+  })
   await cluster.start(3)
   await cluster.settle()
   const member = cluster.member('m-1')

@@ -127,13 +127,20 @@ describe('an error in a callback', () => {
     await assert.rejects(sim.run(100), /m-1's timer threw: no/)
   })
 
-  it('is not declared by a predicate that is async, throws or is no function', async () => {
-    for (const expectedErrors of [async () => false, () => assert.fail('no')]) {
+  it('is not declared by a predicate that is async, is a class, throws or is no function', async () => {
+    for (const expectedErrors of [async () => false, RangeError, () => assert.fail('no')]) {
       const sim = await settled(1, { expectedErrors: expectedErrors as never })
       sim.member('m-1').whileOwner('job', () => Promise.reject(new Error('disk full')))
       await assert.rejects(sim.run(2000), SimulationError)
     }
     assert.throws(() => new Cluster({ seed, expectedErrors: /full/ as never }), { option: 'expectedErrors' })
+  })
+
+  it("isn't hidden by the timers that the failed run has left behind", async () => {
+    const sim = await settled(1, { service: (setup) => setup })
+    sim.service('m-1').clock.every(100, () => assert.fail('two owners'))
+    await assert.rejects(sim.run(500), /two owners/)
+    await assert.rejects(sim.close(), /two owners/)
   })
 
   it('ends an await using block as itself, if several tasks fail at one time', async () => {
@@ -272,8 +279,7 @@ describe('a check of the owners after every step', () => {
   it("doesn't change the transcript of a busy member, or of one that has lost its quorum", async () => {
     const transcriptOf = async (isChecked: boolean): Promise<string> => {
       let sim: Cluster | undefined
-      const afterStep = (name: string) =>
-        isChecked && sim?.member(name).isOwner('job') === sim?.member(name).stats().ownsKeys
+      const afterStep = () => isChecked && sim?.names.map((name) => sim?.member(name).isOwner('job'))
       sim = await settled(3, { transcript: 'packets', options: { expectedMembers: 3 }, observer: { afterStep } })
       sim.busy('m-2', 300)
       sim.partition([['m-1', 'm-2'], ['m-3']])
