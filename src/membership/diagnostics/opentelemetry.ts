@@ -1,4 +1,4 @@
-// The type of the `opentelemetry` option. metrics.ts and ../messages/tracing.ts use the module it describes.
+// The type of the `opentelemetry` option. opentelemetry-metrics.ts and ../messages/tracing.ts use that module.
 // biome-ignore-all lint/suspicious/noExplicitAny: the exact types are in a package that need not be installed
 
 /** The parts of `@opentelemetry/api` that rollcall uses. You pass the module in, so it isn't a dependency. */
