@@ -43,7 +43,7 @@ export class HttpConnections {
   readonly requestArrived = (request: IncomingMessage, response: ServerResponse): void => {
     const { socket } = request
     const connection = this.#open.get(socket)
-    if (connection === undefined) return
+    if (connection === undefined || connection.response === response) return
 
     connection.response = response
     response.on('close', () => {
