@@ -1,6 +1,7 @@
 // Tells which connections of an HTTP server are idle, from the server's public events. `closeIdleConnections` of
 // Node.js isn't enough for a drain: it cuts a download as soon as `response.end()` was called, and it closes a
 // connection just as its client reuses it.
+import type { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '../driver/host.ts'
@@ -36,7 +37,7 @@ export class HttpConnections {
    */
   add(socket: Socket): void {
     this.#open.set(socket, { idleSince: Number.NEGATIVE_INFINITY, bytesRead: 0 })
-    socket.once('close', () => this.#open.delete(socket))
+    onClose(socket, () => this.#open.delete(socket))
   }
 
   /** Ignores HTTP/2, and connections from before `attach`, because their `request.socket` wasn't added. */
@@ -46,7 +47,7 @@ export class HttpConnections {
     if (connection === undefined || connection.response === response) return
 
     connection.response = response
-    response.on('close', () => {
+    onClose(response, () => {
       // A client can pipeline its requests, and then only the last one counts.
       if (connection.response !== response || !request.complete) return
       connection.response = undefined
@@ -67,4 +68,12 @@ export class HttpConnections {
     }
     return !hasRecentResponse && !this.hasUnsentResponse
   }
+}
+
+/** Listens for `close`, without using up one of the listeners that the application can add before Node.js warns. */
+export function onClose(emitter: EventEmitter, listener: () => void): void {
+  const limit = emitter.getMaxListeners()
+  const isUnlimited = limit === 0
+  if (!isUnlimited) emitter.setMaxListeners(limit + 1)
+  emitter.on('close', listener)
 }
