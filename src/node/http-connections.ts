@@ -23,12 +23,13 @@ export class HttpConnections {
     this.#clock = clock
   }
 
-  /** Whether the application has ended a response that its client hasn't received yet. */
-  get hasUnsentResponse(): boolean {
+  /** How many responses the application has ended that their clients haven't received yet. */
+  get unsentCount(): number {
     // On Bun, a socket's `writableLength` is always 0.
-    return [...this.#open].some(
+    const unsent = [...this.#open].filter(
       ([socket, { response }]) => socket.writableLength > 0 || (response?.writableEnded && !response.writableFinished),
     )
+    return unsent.length
   }
 
   /**
@@ -66,7 +67,7 @@ export class HttpConnections {
       if (this.#clock.now() - idleSince < minIdleMs) hasRecentResponse = true
       else if (response === undefined && socket.bytesRead === bytesRead) socket.destroy()
     }
-    return !hasRecentResponse && !this.hasUnsentResponse
+    return !hasRecentResponse && this.unsentCount === 0
   }
 }
 
