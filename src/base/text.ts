@@ -1,5 +1,6 @@
 // Makes strings safe to print in a log or terminal. A peer's name, for example, could contain line breaks, or escape
-// sequences that move the cursor. And a user can pass a secret key in the wrong option.
+// sequences that move the cursor. And a user can pass a secret key in the wrong option, or a value that still has
+// the quotes of its `.env` file.
 
 /** Control characters, line and paragraph separators, marks that change the writing direction, and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu
@@ -15,6 +16,12 @@ const UNPADDED_KEY = /(?<![\w+/.-])[a-z\d+/]{32}(?![\w+/.-])/i
 
 /** Matches a word as long as a key of 16, 24 or 32 bytes, in base64 or base64url, with or without padding. */
 const KEY_SIZED_WORD = /(?<![\w+/.-])(?:[\w+/-]{22}(?:==)?|[\w+/-]{32}|[\w+/-]{43}=?)(?![\w+/.=-])/g
+
+/** Matches a text in a pair of quotes: those of a `.env` file, or the curly ones that a word processor makes. */
+const IN_QUOTES = /^(?:(["'`]).*\1|\u2018.*\u2019|\u201c.*\u201d)$/s
+
+/** Matches a quote at either end. One is enough, because splitting `"a,b"` leaves each item with only one. */
+const OUTER_QUOTE = /^["'`\u2018\u201c]|["'`\u2019\u201d]$/
 
 /** Replaces each unprintable character with its code, as `\u{...}`. */
 export function printable(text: string): string {
@@ -32,6 +39,15 @@ export function printableJson(value: object): string {
   // Each unprintable character is a single UTF-16 code unit, so it fits JSON's four digits.
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   return JSON.stringify(value).replace(UNPRINTABLE, escaped)
+}
+
+export function isInQuotes(text: string): boolean {
+  return IN_QUOTES.test(text)
+}
+
+/** Returns a sentence to append to an error about `value` if it has quotes around it, or else an empty string. */
+export function quoteAdvice(value: unknown): string {
+  return typeof value === 'string' && OUTER_QUOTE.test(value.trim()) ? '. Remove the quotes around it' : ''
 }
 
 /**

@@ -10,7 +10,7 @@
 import { utf8 } from '../../base/bytes.ts'
 import type { Rule } from '../../base/check.ts'
 import { OptionsError } from '../../base/errors.ts'
-import { containsSecretKey } from '../../base/text.ts'
+import { containsSecretKey, isInQuotes } from '../../base/text.ts'
 import { Keyring, MAX_KEYS, parseKey } from '../../wire/layers/keyring.ts'
 import { MAX_LABEL_BYTES } from '../../wire/limits.ts'
 
@@ -28,6 +28,14 @@ export function setting<Value, Fallback extends Value | undefined = undefined>(
 /** Drops the whitespace around a string, and returns `undefined` for a blank one. Other values are unchanged. */
 export function trimmed(value: unknown): unknown {
   return typeof value === 'string' ? value.trim() || undefined : value
+}
+
+/**
+ * Some readers of `.env` files drop the quotes around a value, but `docker run --env-file` keeps them. Members would
+ * then disagree about a name, a label or a role. With two roles, they'd run every job twice, without a warning.
+ */
+export function checkNotInQuotes(value: unknown, option: string): void {
+  if (typeof value === 'string' && isInQuotes(value)) throw new OptionsError(option, value, 'must not be in quotes')
 }
 
 /** The rule for an optional path. It rejects a secret key, because errors and warnings quote the path. */
@@ -69,6 +77,8 @@ export function readKeys(list: unknown, option: string): Keyring | undefined {
 }
 
 export function readLabel(label: unknown, option: string): Uint8Array {
+  checkNotInQuotes(label, option)
+
   const bytes = typeof label === 'string' ? utf8(label) : undefined
   if (bytes === undefined || bytes.length > MAX_LABEL_BYTES) {
     throw new OptionsError(option, label, `must be a string of at most ${MAX_LABEL_BYTES} bytes`)

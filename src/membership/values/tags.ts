@@ -3,7 +3,7 @@
 import { isPlainObject } from '../../base/check.ts'
 import { OptionsError } from '../../base/errors.ts'
 import type { Tags } from '../../serf/members.ts'
-import { trimmed } from './settings.ts'
+import { checkNotInQuotes, trimmed } from './settings.ts'
 
 /**
  * Tags as you pass them. A number becomes its text, and `undefined` means that the tag isn't set. Whitespace around
@@ -12,10 +12,15 @@ import { trimmed } from './settings.ts'
  */
 export type GivenTags = Readonly<Record<string, string | number | undefined>>
 
-/** Returns the tags that are set, frozen. */
+/**
+ * Returns the tags that are set, frozen, for this member to announce. We refuse a `role` in quotes only here, and not
+ * in a filter, because a Serf agent or an older member can have one.
+ */
 export function readTags(tags: unknown): Tags {
   const entries = tagEntries(tags).filter((entry): entry is [string, string] => entry[1] !== undefined)
-  return Object.freeze(Object.fromEntries(entries))
+  const ownTags = Object.fromEntries(entries)
+  checkNotInQuotes(ownTags.role, 'tags.role')
+  return Object.freeze(ownTags)
 }
 
 /** Returns the name and the text of each tag in `tags`. The text of an unset tag is `undefined`. */

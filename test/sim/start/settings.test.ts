@@ -97,6 +97,60 @@ describe('an option', () => {
     })
   }
 
+  const QUOTES = ['""', "''", '``', '\u201c\u201d', '\u2018\u2019']
+  const inQuotes = (text: string) => QUOTES.map(([open, close]) => `${open}${text}${close}`)
+  const REMOVE_QUOTES = /Remove the quotes/
+
+  it('is refused if it is a name, a label or a role in quotes', () => {
+    for (const text of [...inQuotes('web'), '""', ' "web"\r\n']) {
+      assert.throws(() => resolveOptions({ name: text }), { option: 'name', message: REMOVE_QUOTES })
+      assert.throws(() => resolveOptions({ label: text }), { option: 'label', message: REMOVE_QUOTES })
+      assert.throws(() => resolveOptions({ tags: { role: text } }), { option: 'tags.role', message: REMOVE_QUOTES })
+    }
+  })
+
+  it('keeps quotes that are not a pair around the value, and those of other tags', () => {
+    for (const text of ['"', "o'clock", '19"', 'the "new" one', `'web"`]) {
+      const { name, tags } = resolveOptions({ name: text, label: text, tags: { role: text, note: '"a"' } })
+      assert.deepEqual([name, tags], [text, { role: text, note: '"a"' }])
+    }
+  })
+
+  scenario('refuses a role in quotes in setTags too, but not in a filter', async (world) => {
+    const pod = world.add('10.0.0.1', { tags: { role: 'web' } })
+    await world.finish(pod.join([]))
+    await assert.rejects(world.finish(pod.setTags({ role: '"web"' })), { option: 'tags.role', message: REMOVE_QUOTES })
+    assert.equal(pod.local.tags.role, 'web')
+    assert.deepEqual(pod.members({ tags: { role: '"web"' } }), [])
+  })
+
+  it('has an error that says to remove the quotes, whichever option they spoil', () => {
+    for (const [option, value] of Object.entries({
+      bind: '[::]:7946-7977',
+      advertise: '10.0.0.1',
+      profile: 'wan',
+      expectedMembers: '3',
+      maxPauseMs: '10000',
+      allowedCidrs: '10.0.0.0/8,fd00::/8',
+      secretKey: `${KEY},${OTHER_KEY}`,
+    })) {
+      for (const text of inQuotes(value)) {
+        assert.throws(() => resolveOptions({ [option]: text }), { message: REMOVE_QUOTES }, `${option}: ${text}`)
+      }
+    }
+    assert.throws(() => resolveOptions({ maxPauseMs: -1 }), { message: /from 0 to \d+$/ })
+  })
+
+  scenario('has such an error for seeds and for a path too', async (world) => {
+    const pod = world.add('10.0.0.1')
+    for (const seeds of ['10.0.0.2:7946', 'web', 'web-1,web-2', 'http://web:7946'].flatMap(inQuotes)) {
+      await assert.rejects(world.finish(pod.join(seeds)), { option: 'seeds', message: REMOVE_QUOTES }, seeds)
+    }
+
+    const starting = world.add('10.0.0.2', { keyringPath: '"keys.json"' }).start()
+    await assert.rejects(world.finish(starting), { code: 'ERR_STORAGE', message: REMOVE_QUOTES })
+  })
+
   it('keeps the text of every tag but role', () => {
     assert.deepEqual(resolveOptions({ tags: { note: ' a\n', zone: '' } }).tags, { note: ' a\n', zone: '' })
   })
