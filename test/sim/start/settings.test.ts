@@ -73,10 +73,10 @@ describe('an option', () => {
     ['name', 'web 1', ' web 1\r\n'],
     ['label', 'prod', '\ufeffprod\n'],
     ['profile', 'wan', 'wan\r'],
-    ['advertise', '10.0.0.1:7000', '10.0.0.1:7000 '],
+    ['advertise', '10.0.0.1:7000', '10.0.0.1:7000 ', '[10.0.0.1]:7000'],
     ['bind', '[::]:7000', 7000, '7000', ':7000', ' :7000\n'],
     ['bind', '[::]:7000-7003', '7000-7003', ':7000-7003\n'],
-    ['bind', '127.0.0.1:7000-7003', 'localhost:7000-7003'],
+    ['bind', '127.0.0.1:7000-7003', 'localhost:7000-7003', '[127.0.0.1]:7000-7003'],
     ['bind', '127.0.0.1:7946', 'localhost', 'LOCALHOST:7946'],
     ['expectedMembers', 3, '3', ' 3\r'],
     ['maxOutageMs', 10_000, '10000'],
@@ -149,6 +149,26 @@ describe('an option', () => {
 
     const starting = world.add('10.0.0.2', { keyringPath: '"keys.json"' }).start()
     await assert.rejects(world.finish(starting), { code: 'ERR_STORAGE', message: REMOVE_QUOTES })
+  })
+
+  it('is refused with advice if it advertises an IPv6 address and a port without brackets', () => {
+    for (const [bind, ip, port] of [
+      [undefined, 'fd00:10:244::5', 7946],
+      ['[::]:8301', 'fd00::5', 8301],
+      ['[::]:8301', 'fd00::5', 7946],
+      ['[::]:7946-7977', 'fd00::5', 7946],
+      [undefined, 'fd00::5', 30_946],
+      [undefined, 'fd00:1:2:3:4:5:6:7', 7946],
+    ] as const) {
+      const hasAdvice = ({ message }: Error) => message.includes(`[${ip}]:${port}`)
+      assert.throws(() => resolveOptions({ bind, advertise: `${ip}:${port}\n` }), hasAdvice)
+    }
+  })
+
+  it('can advertise an IPv6 address that only looks as if it had a port', () => {
+    for (const advertise of ['fd00::7946', 'fd00:1:2:3:4:5:6:7946', '[fd00::5:7946]', 'fd00::5:1234', 'fd00::5:0']) {
+      assert.equal(resolveOptions({ bind: 0, advertise }).advertise?.port, undefined)
+    }
   })
 
   it('keeps the text of every tag but role', () => {
