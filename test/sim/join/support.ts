@@ -2,6 +2,7 @@
 // can share a machine, and each has its own event loop.
 
 import { it } from 'node:test'
+import type { Stream } from '../../../src/driver/host.ts'
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
@@ -71,6 +72,19 @@ export class World extends Cluster {
   async proxyAt(ip: string): Promise<void> {
     const handlers = { packet() {}, stream: () => undefined, sendFailed() {}, failed() {} }
     await this.simulation.host(this.#withOwnLoop(ip)).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
+  }
+
+  /** Starts an HTTP server, which takes whatever a member sends for a bad request. */
+  async httpServerAt(ip: string, port: number): Promise<void> {
+    const stream = (accepted: Stream) => ({
+      data() {
+        accepted.write(Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'))
+        accepted.end()
+      },
+      closed() {},
+    })
+    const handlers = { packet() {}, stream, sendFailed() {}, failed() {} }
+    await this.simulation.host(this.#withOwnLoop(ip)).bind(new Address(parseIp(ip) as Uint8Array, port), handlers)
   }
 
   /** Creates a member at `ip`, on port 7946 unless the options have `bind`. */
