@@ -171,6 +171,25 @@ describe('an option', () => {
     }
   })
 
+  it('compiles with an environment variable for each number, but not for the profile', () => {
+    const env: NodeJS.ProcessEnv = { SMALL: '500', LARGE: '5000', PROFILE: 'wan' }
+    const { expectedMembers, settings } = resolveOptions({
+      expectedMembers: env.SMALL,
+      seedIntervalMs: env.SMALL,
+      probeIntervalMs: env.LARGE,
+      probeTimeoutMs: env.SMALL,
+      maxPauseMs: env.LARGE,
+      maxOutageMs: env.UNSET,
+      maxPacketBytes: env.LARGE,
+      reapAfterMs: env.LARGE,
+    })
+    assert.deepEqual([expectedMembers, settings.maxPauseMs, settings.maxOutageMs], [500, 5000, 0])
+
+    // @ts-expect-error If any string compiled, a typo would too.
+    resolveOptions({ profile: env.PROFILE })
+    resolveOptions({ profile: env.PROFILE as MembershipOptions['profile'] })
+  })
+
   it('keeps the text of every tag but role', () => {
     assert.deepEqual(resolveOptions({ tags: { note: ' a\n', zone: '' } }).tags, { note: ' a\n', zone: '' })
   })
