@@ -4,7 +4,7 @@
 import type { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { Clock } from '../driver/host.ts'
+import type { Clock } from '../../driver/host.ts'
 
 interface Connection {
   /** The response to the latest request, until it has been sent. It stays if that was before the upload had ended. */
