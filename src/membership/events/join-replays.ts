@@ -12,11 +12,25 @@ export interface JoinListener {
   readonly context: unknown
 }
 
+interface Replay {
+  /** The peers that joined before the listener was added. It gets later joins like any other listener. */
+  readonly names: readonly string[]
+  /** 0, or if the listener was added during another replay, that replay's depth plus 1. */
+  depth: number
+}
+
+/**
+ * A listener can add further listeners during its replay, and those need their replay before the next event too. But
+ * RxJS's `repeat` adds one in every replay, without end. So a replay of this depth has to wait for `resetDepths`.
+ */
+const MAX_DEPTH = 4
+
 export class JoinReplays {
   /** The peers that are neither dead nor left, by name, each as of its latest event. */
   readonly #presentPeers = new Map<string, Member>()
-  /** The listeners that wait for their replay, each with the names of the peers that joined before it was added. */
-  readonly #pending = new Map<JoinListener, readonly string[]>()
+  readonly #pending = new Map<JoinListener, Replay>()
+  /** The depth for a listener that's added now. */
+  #nextDepth = 0
 
   /** The listeners that wait for their replay. */
   get pending(): readonly JoinListener[] {
@@ -34,7 +48,8 @@ export class JoinReplays {
   }
 
   add(added: JoinListener): void {
-    if (this.#presentPeers.size > 0) this.#pending.set(added, [...this.#presentPeers.keys()])
+    if (this.#presentPeers.size === 0) return
+    this.#pending.set(added, { names: [...this.#presentPeers.keys()], depth: this.#nextDepth })
   }
 
   /** Cancels the replays of the listeners that were removed, even one that's in progress. */
@@ -44,25 +59,35 @@ export class JoinReplays {
     }
   }
 
-  /**
-   * Runs the replays that are pending now. Listeners that are added in the meantime stay pending, or this would never
-   * return for a listener that removes and adds itself.
-   */
+  /** Runs the pending replays, including those that they add, except those of `MAX_DEPTH`. */
   run(): void {
-    for (const [pending, names] of [...this.#pending]) {
-      for (const name of names) {
-        if (!this.#pending.has(pending)) break
+    for (const [pending, { names, depth }] of this.#pending) {
+      if (depth >= MAX_DEPTH) continue
 
-        const member = this.#presentPeers.get(name)
-        if (member !== undefined) pending.listener.call(pending.context, { type: 'member-join', member })
-      }
-      this.#pending.delete(pending)
+      this.#nextDepth = depth + 1
+      this.#replay(pending, names)
+      this.#nextDepth = 0
     }
+  }
+
+  /** Lets the next `run` include all pending replays. Call this only after the event loop has had a turn. */
+  resetDepths(): void {
+    for (const replay of this.#pending.values()) replay.depth = 0
   }
 
   /** `closed` is the last event, even for a listener that's added later. */
   close(): void {
     this.#presentPeers.clear()
     this.#pending.clear()
+  }
+
+  #replay(pending: JoinListener, names: readonly string[]): void {
+    for (const name of names) {
+      if (!this.#pending.has(pending)) return
+
+      const member = this.#presentPeers.get(name)
+      if (member !== undefined) pending.listener.call(pending.context, { type: 'member-join', member })
+    }
+    this.#pending.delete(pending)
   }
 }

@@ -11,8 +11,11 @@ interface ClassSigns {
 
 const NO_SIGNS: ClassSigns = { hasGetters: false, hasPrivateFields: false }
 
-/** Matches a private field in the source of a class, or the helper that TypeScript or esbuild compiles its use to. */
-const PRIVATE_FIELD = /this\.#|__classPrivateField|__privateGet/
+/**
+ * Matches a private field in the source of a class, or the helper that TypeScript, Babel, SWC or esbuild compiles
+ * its use to. It can't tell a private method from a field, and it misses a helper that was minified.
+ */
+const PRIVATE_FIELD = /this\.#|_classPrivateField|_class_private_field|__privateGet/
 
 /** The signs of each class, by its prototype. An array often has thousands of instances of one class. */
 const knownSigns = new WeakMap<object, ClassSigns>()
