@@ -52,7 +52,7 @@ async function play(cluster: Cluster, plan: Partition, checks: QuorumChecks): Pr
     checks.checkPartition(at)
 
     const change = plan.changes.find((one) => one.at === at)
-    if (change !== undefined) checks.observeChange(await startWorker(cluster, plan, change), change)
+    if (change !== undefined) checks.observe(await startWorker(cluster, plan, change), change.side, at)
   }
   checks.checkOneOwnerEach('at the end of the partition')
 

@@ -1,4 +1,4 @@
-// The check with which a member finds out that it has lost its quorum (src/membership/ownership/quorum.ts).
+// The check with which a member finds out that it has lost its quorum (src/membership/ownership/quorum/).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { serfOf } from '../../../src/membership/membership.ts'

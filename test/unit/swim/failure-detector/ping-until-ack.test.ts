@@ -139,7 +139,8 @@ describe('a ping that is repeated until the member acks', () => {
   /** Starts `count` pings to `m2`, and repeats each of them once. */
   function repeatPings(made: Bench, count: number): void {
     const member = made.swim.members.get('m2')!
-    for (let started = 0; started < count; started++) made.swim.startPing(member).repeat(count, 500)
+    for (let started = 0; started < count; started++)
+      made.swim.startPing(member, { hidesName: false, acked() {} }).repeat(count, 500)
   }
 
   function indirectPings(made: Bench): IndirectPing[] {
