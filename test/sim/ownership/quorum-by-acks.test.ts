@@ -166,6 +166,13 @@ describe('after a partition in which no side had a quorum', () => {
     assert.ok(cluster.names.every((name) => cluster.member(name).stats().ownsKeys))
     assert.ok(streams.dialled - before < 20 * 10, `${streams.dialled - before} connections`)
   })
+
+  itForEachSeed('a large role resumes despite packet loss', { ...withQuorumOf(20), seeds: 1 }, async (cluster) => {
+    await splitInHalves(cluster, 20)
+    cluster.heal()
+    cluster.links({ lossRatio: 0.2 })
+    await cluster.until(() => cluster.names.every((name) => cluster.member(name).stats().ownsKeys), { withinMs: 5000 })
+  })
 })
 
 itForEachSeed('a small role regains its quorum over TCP at once if UDP fails', withQuorumOf(3), async (cluster) => {
