@@ -35,12 +35,13 @@ describe('when join has resolved', () => {
     })
   }
 
-  const withQuorum = { ...setup, options: { expectedMembers: 4 } }
+  // With a key, peers list a new member without pinging it first.
+  const withQuorum = { ...setup, options: { expectedMembers: 4, secretKey: new Uint8Array(32).fill(1) } }
   itForEachSeed('a member with expectedMembers owns keys, although its acks were slow', withQuorum, async (cluster) => {
     const { newcomer, seeds } = await withNewcomer(cluster)
     // The acks come over UDP, so they then take longer than the connections that `join` waits for too.
-    cluster.simulation.network.links.addRule(({ to, carries }) =>
-      to === 'm-4' && carries === 'packet' ? { delayMs: 150 } : 'pass',
+    cluster.simulation.network.links.addRule(({ from, to, carries }) =>
+      from !== 'm-1' && to === 'm-4' && carries === 'packet' ? { delayMs: 150 } : 'pass',
     )
 
     await cluster.finish(newcomer.join(seeds))

@@ -22,20 +22,20 @@ itForEachSeed('D-100: a member that leaves during an outage is reported as left'
 })
 
 itForEachSeed("a leave that TCP delivers late doesn't apply to the member's next process", setup, async (cluster) => {
-  await cluster.start(3)
+  await cluster.start(2)
   await cluster.run(5000)
 
-  const restoreTcp = cluster.simulation.network.links.addRule(({ from, to, carries }) =>
-    from === 'm-2' && to === 'm-1' && carries !== 'packet' ? 'drop' : 'pass',
-  )
+  // m-1 misses the gossip of the leave, so it keeps its connection.
+  const restore = cluster.simulation.network.links.addRule(({ from, carries }) => {
+    if (from !== 'm-2') return 'pass'
+    return carries === 'stream' ? { delayMs: 1000 } : 'drop'
+  })
   await cluster.leave('m-2')
-  await cluster.run(200)
-  await cluster.restart('m-2', { joins: false })
-  void cluster.member('m-2').join([cluster.address('m-3')])
-  await cluster.until(() => cluster.allSee('m-2', 'alive'))
+  restore()
+  await cluster.restart('m-2')
 
   const before = eventsAbout(cluster, 'm-2')
-  restoreTcp()
+  assert.equal(before.at(-1), 'member-join')
   await cluster.run(15_000)
   assert.deepEqual(eventsAbout(cluster, 'm-2'), before)
 })

@@ -3,7 +3,11 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from '../support/attacker.ts'
+import { Address } from '../../../src/wire/address.ts'
+import { encodeTags } from '../../../src/wire/messages/tags.ts'
+import { decodePacket, encodePacket, type PacketMessage } from '../../wire.ts'
+import { VERSIONS } from '../support/attack-packets.ts'
+import { addressOf } from '../support/attacker.ts'
 import { itForEachSeed } from '../support/seeds.ts'
 
 const withQuorumOf = (expectedMembers: number) => ({
@@ -118,15 +122,32 @@ itForEachSeed(
 )
 
 describe('Serf agents with the same role', () => {
-  /** Makes `m-1` list three agents, and returns a function that makes them hang. */
+  /** Makes the members list three agents, which only ack pings. Returns a function that makes the agents hang. */
   async function addAgents(cluster: Cluster): Promise<() => void> {
     let isHung = false
-    const agents = await Attacker.start(cluster, { onMessage: (...message) => isHung || ackPings(...message) })
-    agents.send(
-      ['agent-1', 'agent-2', 'agent-3'].map((name) => agents.alive(name)),
-      addressOf(cluster, 'm-1'),
-    )
-    await cluster.until(() => cluster.member('m-1').size === cluster.names.length + 3)
+    for (const number of [1, 2, 3]) {
+      const address = new Address(Uint8Array.of(10, 9, 0, number), 7946)
+      const host = cluster.simulation.host(cluster.simulation.machine(`agent-${number}`, address.host))
+      const packet = (bytes: Uint8Array, from: Address) => {
+        for (const { message } of isHung ? [] : decodePacket(bytes).messages) {
+          if (message.type === 'ping') send({ type: 'ack', seqNo: message.seqNo, payload: null }, from)
+        }
+      }
+      const transport = await host.bind(address, { packet, stream: () => undefined, sendFailed() {}, failed() {} })
+      const send = (message: PacketMessage, to: Address) => transport.send(encodePacket([message]), to)
+
+      const fields = {
+        node: host.machine.name,
+        addr: address.ip,
+        port: address.port,
+        meta: encodeTags({}),
+        vsn: VERSIONS,
+      }
+      send({ type: 'alive', incarnation: 1, ...fields }, addressOf(cluster, 'm-1'))
+    }
+
+    await cluster.run(3000)
+    assert.equal(cluster.member('m-1').members({ state: 'alive' }).length, cluster.names.length + 3)
     return () => {
       isHung = true
     }
@@ -135,7 +156,6 @@ describe('Serf agents with the same role', () => {
   itForEachSeed("don't give a lone instance a quorum", withQuorumOf(3), async (cluster) => {
     await cluster.start(1)
     await addAgents(cluster)
-    await cluster.run(3000)
     assert.equal(cluster.member('m-1').stats().ownsKeys, false)
   })
 
