@@ -1,0 +1,23 @@
+// Some events come from a timer, a moment after their cause. The simulator's `settle` waits for those, and asks here
+// which are pending.
+import type { Wiring } from './wiring.ts'
+
+/** The parts of each `Membership`, which are private to it otherwise. */
+const wirings = new WeakMap<object, Wiring>()
+
+export function trackPendingEvents(membership: object, wiring: Wiring): void {
+  wirings.set(membership, wiring)
+}
+
+/**
+ * Returns a function that checks whether the events that are pending now have been emitted. Later ones don't count,
+ * because a loop around `on` and `off` always has another replay pending.
+ */
+export function pendingEventsCheck(membership: object): () => boolean {
+  const wiring = wirings.get(membership)
+  if (wiring === undefined) return () => true
+
+  const { events } = wiring.context
+  const awaited = new Set(events.pendingReplays)
+  return () => !events.pendingReplays.some((replay) => awaited.has(replay))
+}
