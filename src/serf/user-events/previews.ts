@@ -67,7 +67,7 @@ export class Previews {
   eventSent(event: SerfUserEvent): void {
     const { swim, members, timers, random } = this.#serf
     this.#add(event)
-    if (timers.has('previews') || this.#isClusterBusy() || !this.#canReachAllPeers()) return
+    if (timers.has('previews') || this.#isClusterBusy()) return
 
     const jitterMs = random.fraction() * members.presentCount * JITTER_MS_PER_MEMBER
     timers.set('previews', swim.now + GATHER_MS + jitterMs, () => this.#send())

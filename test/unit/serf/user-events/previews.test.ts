@@ -198,11 +198,11 @@ describe('D-98: the receiver of a preview', () => {
     assert.deepEqual([delivered(us), sent(false)], [[], []])
   })
 
-  it('forwards each of several events with the same Lamport time', () => {
+  it('tells the events apart that it still has to forward', () => {
     const { mesh, us } = quietCluster()
     mesh.feedSerf(us, gossip('known', 1, 7), gossip('a', 1, 7))
     mesh.run(3000)
-    mesh.feedSerf(us, preview('a', 1, 8), preview('b', 1, 7))
+    mesh.feedSerf(us, preview('a', 1, 8), preview('b', 1, 7), preview('known', 2, 7))
 
     mesh.feedSerf(us, gossip('known', 1, 7), gossip('a', 1, 7))
     assert.equal(us.serf.queues.events, 0)
