@@ -1,6 +1,6 @@
 // Some events come from a timer, a moment after their cause. The simulator's `settle` waits for those, and asks here
 // which are pending.
-import type { Wiring } from './wiring.ts'
+import type { Wiring } from '../wiring.ts'
 
 /** The parts of each `Membership`, which are private to it otherwise. */
 const wirings = new WeakMap<object, Wiring>()
