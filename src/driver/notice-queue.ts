@@ -3,6 +3,10 @@
 // A listener can call the driver, and so cause new notices while older ones are still waiting. To keep the order, the
 // queue works in batches. A batch takes all waiting notices, and later ones wait for the next batch. A listener can
 // call `Driver.flushEvents` to have all notices delivered immediately. See the example there.
+//
+// membership/events/publisher.ts has a second queue, and one couldn't do both jobs. A notice also updates this member's
+// own parts, such as its connections. If a listener calls `destroy()`, those parts need the waiting notices before they
+// close, so this queue can be flushed from inside a listener. The publisher's never is, or events would nest.
 
 interface NoticeQueueSetup<Notice> {
   /** Passes one notice to the listeners, which can call any method of the queue before this returns. */

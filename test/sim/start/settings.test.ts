@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { JoinError, Membership, type MembershipOptions } from '../../../src/index.ts'
-import { seedFailure } from '../../../src/membership/join/seeds.ts'
+import { seedFailure } from '../../../src/membership/join/results.ts'
 import { OPTIONS, resolveOptions } from '../../../src/membership/options.ts'
 import { ips, scenario } from '../join/support.ts'
 

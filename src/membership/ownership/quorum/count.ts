@@ -4,9 +4,6 @@ import type { SerfView } from '../../../serf/serf.ts'
 import { isRollcall, type MemberRecord } from '../../../swim/members/member.ts'
 import { canOwn, ownRoleOf } from '../possible-owners.ts'
 
-/** For this long after a member was declared dead, we assume that it may still be running behind a partition. */
-const LOST_MS = 60_000
-
 /** The members with this member's role. */
 export interface Count {
   /** How many count toward the quorum. */
@@ -33,7 +30,7 @@ export function countOwnRole(
   let unresponsive = 0
   const lost: SerfRecord[] = []
 
-  for (const record of state.members.failedAfter(now - LOST_MS)) {
+  for (const record of state.members.recentlyFailed(now)) {
     if (isInstance(record, ownRole)) lost.push(record)
   }
 
