@@ -1,6 +1,6 @@
 // Compares how long a user event takes to reach a member with rollcall and with Serf, over real sockets. Random members
-// send the events, at even intervals. The exit code is 2 if at up to 4 events a second, rollcall's median or p99 is more
-// than a tenth of Serf's. Needs Linux, root, `go`, `ip` and `iptables`.
+// send the events, at even intervals. The exit code is 2 if rollcall misses an event, or if at up to 4 events a second,
+// its median or p99 is more than a tenth of Serf's. Needs Linux, root, `go`, `ip` and `iptables`.
 //
 //   npm run bench bench/event-latency.ts                                    10 processes, then 50 members in one
 //   npm run bench -- bench/event-latency.ts --rates 1,4,25,200 --encrypted
@@ -136,6 +136,7 @@ async function measureRate(place: Place, hosts: readonly Host[], membersEach: nu
 }
 
 function meetsGoal(ours: Row, theirs: Row): boolean {
+  if (ours.missing !== 0) return false
   if (ours.rate > HIGHEST_FAST_RATE) return true
   return ours.medianMs <= GOAL_RATIO * theirs.medianMs && ours.p99Ms <= GOAL_RATIO * theirs.p99Ms
 }

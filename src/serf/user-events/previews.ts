@@ -1,16 +1,19 @@
 // Gossip takes a few hundred milliseconds to spread a user event. So the sender also sends each peer a "preview": a
 // marked copy, which the peer delivers but doesn't forward. The peer forwards the event when gossip brings it. So gossip
-// runs as it would without previews, and a preview that's lost or skipped costs only time.
+// runs as it would without previews, and brings the event if its preview is lost or skipped.
 //
-// Most rules here preserve the order that gossip nearly always keeps, because it carries related messages together:
+// Gossip nearly always keeps the order of related messages, because it carries them together. These rules keep previews
+// from upsetting that order:
 //
 //   a preview mustn't overtake         so
 //   an event whose preview was lost    the packet has all recent events, whoever has sent them. If they don't fit, we
 //                                      send none
-//   an older event that's missing      the receiver ignores the preview (`applyPreview` in events.ts)
+//   an event that's older than those   the receiver ignores a preview that's ahead of its Lamport clock (`applyPreview`
+//                                      in events.ts)
 //   tags, joins, leaves or queries     we send none while we gossip those, or just after we've changed our tags
-//   its own gossip, for some peers     all peers get the packet, or none does. Otherwise, one that has the preview
-//                                      could reply with an event, which the rest would often get before its cause
+//
+// Either all peers get a preview, or none does. A peer that has one can reply with an event of its own at once, and
+// the peers without previews would often get that reply before its cause.
 //
 // Gossip also packs the events of many senders together, and previews can't. An overloaded member would read its pings
 // late, behind a packet from each sender. So nobody sends previews while the cluster is busy with events.
@@ -25,16 +28,19 @@ import { MAX_TIMES } from '../lamport/recent-times.ts'
 import type { CoreState } from '../state.ts'
 import { isEvent } from './event-store.ts'
 
-/** With more events than this in a probe interval, from all members together, the cluster is busy. */
+/** With more events than this in an interval (`#intervalMs`), from all members together, the cluster is busy. */
 const EVENTS_PER_INTERVAL = 5
 /** After a quiet period, this many events can come at once without making the cluster busy. */
 const BURST_EVENTS = 8
-/** The cluster counts as busy for at most this many probe intervals after its last event. */
+/** The cluster counts as busy for at most this many intervals after its last event. */
 const MAX_BUSY_INTERVALS = 10
+
+/** The rounds of gossip in a probe interval, with the default timing. */
+const ROUNDS_PER_INTERVAL = 5
 
 /** An event is recent for this many gossip intervals. By then, gossip has brought it to nearly all members. */
 const RECENT_INTERVALS = 4
-/** With the timing of any profile, a cluster that has more recent events than this is busy. */
+/** A cluster that has more recent events than this is busy. */
 const MAX_RECENT_EVENTS = 16
 
 /** We wait this long before we send, so that the events of one turn of the event loop share a packet. */
@@ -86,7 +92,7 @@ export class Previews {
   }
 
   /**
-   * Call this when gossip brings an event that isn't new. Returns true, but only the first time, if we have the event
+   * Call this when gossip brings an event that we already have. Returns true, but only the first time, if we have the event
    * from a preview, and so still have to forward it.
    */
   takeAwaited({ lamportTime, source, name, payload }: SerfUserEvent): boolean {
@@ -101,29 +107,36 @@ export class Previews {
 
   /** Call this when we've finished gossiping our new tags. Peers are still forwarding them to each other then. */
   tagsGossiped(): void {
-    const { swim, options } = this.#serf
-    this.#tagsSpreadUntil = swim.now + options.probeIntervalMs
+    this.#tagsSpreadUntil = this.#serf.swim.now + this.#intervalMs
+  }
+
+  /** A probe interval. If that's been shortened, gossip is no faster and no heavier, so we go by its rounds instead. */
+  get #intervalMs(): number {
+    const { probeIntervalMs, gossipIntervalMs } = this.#serf.options
+    return Math.max(probeIntervalMs, ROUNDS_PER_INTERVAL * gossipIntervalMs)
   }
 
   #add(event: SerfUserEvent): void {
     const { now } = this.#serf.swim
-    const { probeIntervalMs } = this.#serf.options
 
     this.#latest.push({ event, at: now })
     if (this.#latest.length > MAX_RECENT_EVENTS) this.#latest.shift()
 
     // Each event keeps the cluster busy for `costMs`. A quiet period gives credit, but only for one burst.
-    const costMs = probeIntervalMs / EVENTS_PER_INTERVAL
+    const costMs = this.#intervalMs / EVENTS_PER_INTERVAL
     const busyFrom = Math.max(this.#busyUntil, now - BURST_EVENTS * costMs)
-    this.#busyUntil = Math.min(busyFrom + costMs, now + MAX_BUSY_INTERVALS * probeIntervalMs)
+    this.#busyUntil = Math.min(busyFrom + costMs, now + MAX_BUSY_INTERVALS * this.#intervalMs)
   }
 
   #isClusterBusy(): boolean {
     return this.#serf.swim.now < this.#busyUntil
   }
 
-  /** A Serf agent or an older member would take a preview for gossip, and forward it with its mark. */
-  #canReachAllPeers(): boolean {
+  /**
+   * False if there are too many peers. Also false if one is a Serf agent or an older member, which would take a preview
+   * for gossip, and forward it with its mark.
+   */
+  #canPreviewToAllPeers(): boolean {
     const { members } = this.#serf
     const peerCount = members.presentCount - 1
     return peerCount <= MAX_NOTIFICATIONS && [...members.present()].every(({ swim }) => acceptsPreviews(swim.meta))
@@ -131,7 +144,7 @@ export class Previews {
 
   #send(): void {
     const { swim, options } = this.#serf
-    if (this.#isClusterBusy() || this.#isOtherGossipSpreading() || !this.#canReachAllPeers()) return
+    if (this.#isClusterBusy() || this.#isOtherGossipSpreading() || !this.#canPreviewToAllPeers()) return
 
     const recentSince = swim.now - RECENT_INTERVALS * options.gossipIntervalMs
     const recent = this.#latest.filter(({ at }) => at > recentSince)

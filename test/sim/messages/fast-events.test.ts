@@ -57,13 +57,13 @@ describe('previews of user events', () => {
     replier.onEvent('changed', (payload) => payload === 'cause' && replier.sendEvent('changed', 'reply'))
     cluster.links({ lossRatio: 0.05 })
 
-    let reordered = 0
+    let inOrder = 0
     for (let round = 0; round < 30; round++) {
       void cluster.member('m-1').sendEvent('changed', 'cause')
       await cluster.run(2037)
-      reordered += heard.filter((payloads) => payloads.splice(0).join() === 'reply,cause').length
+      inOrder += heard.filter((payloads) => payloads.splice(0).join() === 'cause,reply').length
     }
-    assert.ok(reordered <= 2, `${reordered} of 360`)
+    assert.ok(inOrder >= 358, `${inOrder} of 360`)
   })
 
   itForEachSeed('come from only a few members if all send at the same moment', setup, async (cluster) => {

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { concat, NO_BYTES } from '../../../../src/base/bytes.ts'
 import { encodeTags, FEATURES, PROCESS_SUFFIX } from '../../../../src/wire/messages/tags.ts'
 import type { SerfUserEvent } from '../../../../src/wire/types.ts'
-import { alive, joinIntent, type Machine, Mesh } from '../support.ts'
+import { alive, joinIntent, type Machine, type MachineOptions, Mesh } from '../support.ts'
 
 /** Longer than a sender waits before it sends a preview, in a cluster of any size. */
 const SOON_MS = 20
@@ -15,9 +15,9 @@ const AGENT = {}
 const QUERY = { name: 'status', payload: NO_BYTES, filters: [], wantsAcks: false, relayFactor: 0, endsEarly: false }
 
 /** The member `us` with these peers, after all gossip about them has ended. */
-function quietCluster(peers: readonly object[] = [CURRENT, CURRENT]) {
+function quietCluster(peers: readonly object[] = [CURRENT, CURRENT], options: MachineOptions = {}) {
   const mesh = new Mesh()
-  const us = mesh.add('us', 1)
+  const us = mesh.add('us', 1, options)
   mesh.feed(us, ...peers.map((peer, index) => alive(index + 2, 1, peer)))
   mesh.run(20_000)
   assert.deepEqual([us.serf.presentMembers().length, us.serf.queued], [peers.length + 1, 0])
@@ -163,6 +163,15 @@ describe('D-98: the sender of a user event', () => {
     })
   }
 
+  it('allows no more events if the probe interval is shorter', () => {
+    const { mesh, us, isPreviewed } = quietCluster(undefined, { probeIntervalMs: 100, probeTimeoutMs: 50 })
+    for (let time = 1; time <= 40; time++) {
+      mesh.feedSerf(us, gossip('other', time))
+      mesh.run(100)
+    }
+    assert.equal(isPreviewed(), false)
+  })
+
   it('sends none if the cluster gets busy while it waits', () => {
     const { mesh, us, send, sent } = quietCluster()
     send('own')
@@ -208,6 +217,12 @@ describe('D-98: the receiver of a preview', () => {
     assert.equal(us.serf.queues.events, 0)
     mesh.feedSerf(us, gossip('a', 1, 8), gossip('b', 1, 7))
     assert.equal(us.serf.queues.events, 2)
+  })
+
+  it('ignores one that is larger than any event of a member', () => {
+    const { mesh, us } = quietCluster()
+    mesh.feedSerf(us, { ...preview('large', 1), payload: new Uint8Array(513) })
+    assert.deepEqual(delivered(us), [])
   })
 
   it('ignores it if an earlier event is missing', () => {
