@@ -1,5 +1,5 @@
-// Some events come from a timer, a moment after their cause. The simulator's `settle` waits for those, and asks here
-// which are pending.
+// Some events come from a timer, a moment after their cause: the replay for a new `member-join` listener, and
+// `owners-changed`. The simulator's `settle` waits for those, and asks here which are pending.
 import type { Wiring } from '../wiring.ts'
 
 /** The parts of each `Membership`, which are private to it otherwise. */
@@ -14,10 +14,13 @@ export function trackPendingEvents(membership: object, wiring: Wiring): void {
  * because a loop around `on` and `off` always has another replay pending.
  */
 export function pendingEventsCheck(membership: object): () => boolean {
+  // To try a rollout, a test can put the `Membership` of another build into the simulator.
   const wiring = wirings.get(membership)
   if (wiring === undefined) return () => true
 
   const { events } = wiring.context
   const awaited = new Set(events.pendingReplays)
-  return () => !events.pendingReplays.some((replay) => awaited.has(replay))
+  const haveReplayed = (): boolean => !events.pendingReplays.some((replay) => awaited.has(replay))
+  const haveOwnersChanged = wiring.ownership.checks.pendingEventsCheck()
+  return () => haveReplayed() && haveOwnersChanged()
 }

@@ -1,0 +1,35 @@
+// The gauge for `whileOwner` tasks (docs/deployment/observability.md).
+import assert from 'node:assert/strict'
+import { itForEachSeed } from '../support/seeds.ts'
+
+itForEachSeed(
+  'a task counts from its start until it has exited',
+  { file: import.meta.url, seeds: 1 },
+  async (cluster) => {
+    await cluster.start(3)
+    await cluster.settle()
+    const members = cluster.names.map((name) => cluster.member(name))
+    const counts = () => members.map((member) => member.stats().runningTasks)
+
+    for (const member of members) {
+      member.whileOwner('bot', async (signal) => {
+        await new Promise((resolve) => signal.addEventListener('abort', resolve))
+        await cluster.sleep(300)
+      })
+    }
+    assert.deepEqual(counts(), [0, 0, 0])
+
+    await cluster.run(3000)
+    const owner = members.find((member) => member.isOwner('bot'))!
+    const onlyOwner = members.map((member) => Number(member === owner))
+    assert.deepEqual(counts(), onlyOwner)
+    assert.match(owner.metrics(), /^# TYPE rollcall_running_tasks gauge\nrollcall_running_tasks 1$/m)
+
+    owner.setReady(false)
+    await cluster.run(200)
+    assert.deepEqual(counts(), onlyOwner)
+
+    await cluster.run(3000)
+    assert.deepEqual([owner.stats().runningTasks, counts().toSorted()], [0, [0, 0, 1]])
+  },
+)
