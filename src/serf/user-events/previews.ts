@@ -16,7 +16,8 @@
 // the peers without previews would often get that reply before its cause.
 //
 // Gossip also packs the events of many senders together, and previews can't. An overloaded member would read its pings
-// late, behind a packet from each sender. So nobody sends previews while the cluster is busy with events.
+// late, behind a packet from each sender. So nobody sends previews while the cluster is busy with events, or after a peer
+// has been suspected, which is how an overloaded one shows.
 //
 // Differs (D-98): Serf spreads events by gossip alone.
 // Before you let receivers forward a preview, read docs/internals/decisions/0010-event-previews.md.
@@ -34,6 +35,9 @@ const EVENTS_PER_INTERVAL = 5
 const BURST_EVENTS = 8
 /** The cluster counts as busy for at most this many intervals after its last event. */
 const MAX_BUSY_INTERVALS = 10
+
+/** After a peer has been suspected, we send no previews for this many intervals. */
+const SUSPICION_INTERVALS = 30
 
 /** The rounds of gossip in a probe interval, with the default timing. */
 const ROUNDS_PER_INTERVAL = 5
@@ -62,8 +66,8 @@ export class Previews {
   readonly #awaitingGossip: SerfUserEvent[] = []
   /** The cluster is busy until this time. Each event moves it later. */
   #busyUntil = Number.NEGATIVE_INFINITY
-  /** Until this time, our latest tags may still be on their way to some peer. */
-  #tagsSpreadUntil = Number.NEGATIVE_INFINITY
+  /** We send no previews before this time, because of our latest tags or a suspicion. */
+  #pausedUntil = Number.NEGATIVE_INFINITY
 
   constructor(serf: Dependencies) {
     this.#serf = serf
@@ -107,7 +111,16 @@ export class Previews {
 
   /** Call this when we've finished gossiping our new tags. Peers are still forwarding them to each other then. */
   tagsGossiped(): void {
-    this.#tagsSpreadUntil = this.#serf.swim.now + this.#intervalMs
+    this.#pauseFor(this.#intervalMs)
+  }
+
+  /** Call this when a peer becomes suspect. It may be too overloaded to read any more packets. */
+  peerSuspected(): void {
+    this.#pauseFor(SUSPICION_INTERVALS * this.#intervalMs)
+  }
+
+  #pauseFor(lengthMs: number): void {
+    this.#pausedUntil = Math.max(this.#pausedUntil, this.#serf.swim.now + lengthMs)
   }
 
   /** A probe interval. If that's been shortened, gossip is no faster and no heavier, so we go by its rounds instead. */
@@ -144,7 +157,8 @@ export class Previews {
 
   #send(): void {
     const { swim, options } = this.#serf
-    if (this.#isClusterBusy() || this.#isOtherGossipSpreading() || !this.#canPreviewToAllPeers()) return
+    if (swim.now < this.#pausedUntil || this.#isClusterBusy()) return
+    if (this.#hasOtherGossip() || !this.#canPreviewToAllPeers()) return
 
     const recentSince = swim.now - RECENT_INTERVALS * options.gossipIntervalMs
     const recent = this.#latest.filter(({ at }) => at > recentSince)
@@ -152,9 +166,8 @@ export class Previews {
     if (messages.length > 0) swim.notifyPeersIfAllFit(messages)
   }
 
-  #isOtherGossipSpreading(): boolean {
+  #hasOtherGossip(): boolean {
     const { swim, broadcasts } = this.#serf
-    const queued = swim.queued + broadcasts.intents.size + broadcasts.queries.size
-    return queued > 0 || swim.now < this.#tagsSpreadUntil
+    return swim.queued + broadcasts.intents.size + broadcasts.queries.size > 0
   }
 }

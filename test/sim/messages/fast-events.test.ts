@@ -66,6 +66,20 @@ describe('previews of user events', () => {
     assert.ok(inOrder >= 358, `${inOrder} of 360`)
   })
 
+  itForEachSeed("don't get a member with turns of 1.6 s declared dead", { ...setup, seeds: 1 }, async (cluster) => {
+    await quietCluster(cluster, 10)
+    cluster.busy('m-2', 1600)
+    for (let count = 0; count < 240; count++) {
+      void cluster.member(`m-${3 + (count % 8)}`).sendEvent('changed', count)
+      await cluster.run(250)
+    }
+    cluster.busy('m-2', 0)
+    assert.deepEqual(
+      cluster.events.filter(({ type }) => type === 'member-dead'),
+      [],
+    )
+  })
+
   itForEachSeed('come from only a few members if all send at the same moment', setup, async (cluster) => {
     const heard = await quietCluster(cluster, 30)
     const { packets } = record(cluster)

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { concat, NO_BYTES } from '../../../../src/base/bytes.ts'
 import { encodeTags, FEATURES, PROCESS_SUFFIX } from '../../../../src/wire/messages/tags.ts'
 import type { SerfUserEvent } from '../../../../src/wire/types.ts'
-import { alive, joinIntent, type Machine, type MachineOptions, Mesh } from '../support.ts'
+import { alive, joinIntent, type Machine, type MachineOptions, Mesh, suspect } from '../support.ts'
 
 /** Longer than a sender waits before it sends a preview, in a cluster of any size. */
 const SOON_MS = 20
@@ -162,6 +162,15 @@ describe('D-98: the sender of a user event', () => {
       assert.equal(isPreviewed(), expected)
     })
   }
+
+  it('sends none for 30 probe intervals after a peer was suspected', () => {
+    const { mesh, us, isPreviewed } = quietCluster()
+    mesh.feed(us, suspect(2), alive(2, 2, CURRENT))
+    mesh.run(29_000)
+    assert.equal(isPreviewed(), false)
+    mesh.run(1000)
+    assert.equal(isPreviewed(), true)
+  })
 
   it('allows no more events if the probe interval is shorter', () => {
     const { mesh, us, isPreviewed } = quietCluster(undefined, { probeIntervalMs: 100, probeTimeoutMs: 50 })
