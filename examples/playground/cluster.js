@@ -67,7 +67,7 @@ function startInstance({ name, membership, clock }) {
     owners.add(name)
     runs[currentSecond()] = [...(runs[currentSecond()] ?? []), name]
   }
-  runProgram(Membership, { env: {} }, sim.names, setInterval, runJob)
+  runProgram(Membership, { env: {} }, NAMES, setInterval, runJob)
 }
 
 export function currentSecond() {
@@ -134,6 +134,10 @@ export function link() {
 /** Starts the instances and replays any button presses in the URL. */
 export async function start() {
   await sim.start(NAMES)
+  // The simulator has just joined each instance through web-1, which replaced the seeds that the program passed.
+  // Without those, a split would be slow to heal once web-1 is killed.
+  for (const name of NAMES) sim.member(name).join(NAMES)
+
   const steps = recorded.filter(([at, button]) => at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button))
   for (const [at, button] of steps) pressAt(Number(at), button, { isReplay: true })
   if (steps.length > 0) last.sentence = 'This is a replay.'

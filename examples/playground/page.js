@@ -63,16 +63,14 @@ function draw() {
   const second = currentSecond()
   for (const { name, card, state, killButton, busyButton } of cards) {
     const isRunning = sim.names.includes(name)
-    const isOwner = owners.has(name)
-    const seen = isRunning ? sim.member(name).members({ state: 'alive' }).length - 1 : 0
-    const { style, text } = cardStatus({ isOwner, isRunning, seen })
+    const { style, text } = cardStatus(name)
     set(card, 'className', `instance ${style}`)
     set(state, 'textContent', text)
     set(killButton, 'textContent', isRunning ? 'Kill' : 'Restart')
     set(killButton, 'ariaLabel', `${killButton.textContent} ${name}`)
     set(busyButton, 'hidden', !isRunning)
     set(busyButton, 'ariaPressed', String(busy.has(name)))
-    if (isOwner && second !== shownSecond) animate(card, { scale: [1.06, 1] }, 400)
+    if (owners.has(name) && second !== shownSecond) animate(card, { scale: [1.06, 1] }, 400)
   }
   for (const [index, { from, to }] of pairs.entries()) {
     const seen = sim.names.includes(from) ? sim.member(from).member(to) : undefined
@@ -95,9 +93,14 @@ function draw() {
   shownSecond = second
 }
 
-function cardStatus({ isOwner, isRunning, seen }) {
-  if (isOwner) return { style: 'owner', text: 'runs the job' }
-  if (!isRunning) return { style: 'killed', text: 'killed' }
+function cardStatus(name) {
+  if (owners.has(name)) return { style: 'owner', text: 'runs the job' }
+  if (!sim.names.includes(name)) return { style: 'killed', text: 'killed' }
+
+  const membership = sim.member(name)
+  if (!membership.isReady) return { style: '', text: 'still joining' }
+
+  const seen = membership.members({ state: 'alive' }).length - 1
   return { style: '', text: `sees ${seen} ${seen === 1 ? 'other' : 'others'}` }
 }
 
