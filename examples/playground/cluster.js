@@ -1,6 +1,7 @@
 // The playground's cluster: five real members on a simulated network, and a job that runs every second.
 import './set-immediate.js'
 import { Cluster } from 'rollcall/sim'
+import { formatLink, parseLink } from './link.js'
 
 /** Clockwise on the page. */
 export const NAMES = ['web-1', 'web-2', 'web-3', 'web-4', 'web-5']
@@ -12,6 +13,8 @@ const READY_MS = 4_000
 const LEAD_MS = 2_500
 /** Presses after this time are ignored, because a replay has to fast-forward to the first one. */
 const LONGEST_REPLAY_MS = 3_600_000
+/** How far a fast-forward goes before the page is drawn again. */
+const FAST_FORWARD_MS = 5_000
 const MEMBER_EVENTS = ['join', 'suspect', 'recover', 'dead', 'leaving', 'left', 'update', 'reap']
 
 /** The member events that the page hasn't shown yet. */
@@ -28,11 +31,10 @@ let last = { sentence: '', owners: '' }
 /** The button presses of this run, including those that a replay has yet to play. */
 let presses = []
 
-// A link holds the seed and the time of each button press: #seed=7&5120.5=kill+web-1&9480.5=split
-const [[, seed] = [], ...recorded] = new URLSearchParams(location.hash.slice(1))
+const recorded = parseLink(location.hash)
 
 export const sim = new Cluster({
-  seed: seed >>> 0 || Math.ceil(Math.random() * 1e6),
+  seed: recorded.seed || Math.ceil(Math.random() * 1e6),
   transcript: 'off',
   keepsEvents: false,
   service: startInstance,
@@ -128,20 +130,38 @@ function pressAt(at, button, { isReplay }) {
 
 /** The URL fragment that replays this run. */
 export function link() {
-  return `#${new URLSearchParams([['seed', sim.seed], ...presses.map(({ at, button }) => [at, button])])}`
+  return formatLink({ seed: sim.seed, presses })
 }
 
-/** Starts the instances and replays any button presses in the URL. */
+/** Starts the instances and schedules any button presses in the URL. */
 export async function start() {
   await sim.start(NAMES)
   // The simulator has just joined each instance through web-1, which replaced the seeds that the program passed.
   // Without those, a split would be slow to heal once web-1 is killed.
   for (const name of NAMES) sim.member(name).join(NAMES)
 
-  const steps = recorded.filter(([at, button]) => at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button))
-  for (const [at, button] of steps) pressAt(Number(at), button, { isReplay: true })
+  const steps = recorded.presses.filter(canReplay)
+  for (const { at, button } of steps) pressAt(at, button, { isReplay: true })
   if (steps.length > 0) last.sentence = 'This is a replay.'
-  await sim.run(Math.max(READY_MS, (steps[0]?.[0] ?? 0) - LEAD_MS) - sim.now)
+  await sim.run(READY_MS - sim.now)
+}
+
+function canReplay({ at, button }) {
+  return at > READY_MS && at < LONGEST_REPLAY_MS && BUTTONS.includes(button)
+}
+
+/** Skips to just before a replay's first press, calling `onProgress` on the way. A new press ends it early. */
+export async function fastForward(onProgress) {
+  while (msUntilReplay() > 0) {
+    onProgress()
+    await sim.run(Math.min(msUntilReplay(), FAST_FORWARD_MS))
+  }
+}
+
+/** In whole milliseconds, so that a floating-point error can't leave a remainder to skip. */
+function msUntilReplay() {
+  const [first] = presses
+  return first === undefined ? 0 : Math.floor(first.at - LEAD_MS - sim.now)
 }
 
 /**
@@ -149,6 +169,8 @@ export async function start() {
  * is next due.
  */
 export function sentences() {
+  if (msUntilReplay() > 0) return ['Fast-forwarding to the replay…', '']
+
   // Non-breaking hyphens keep each name on one line.
   return [last.sentence, ownerSentence()].map((sentence) => sentence.replaceAll('-', '\u2011'))
 }

@@ -3,6 +3,7 @@ import {
   busy,
   currentSecond,
   events,
+  fastForward,
   link,
   NAMES,
   owners,
@@ -156,6 +157,8 @@ document.onclick = ({ target, timeStamp }) => {
 find('#share').onclick = share
 // Unlike `hashchange`, this also fires for a link that's the same as the page's address.
 window.onpopstate = () => location.reload()
+
+await fastForward(draw)
 
 sim.simulation.network.links.addRule((packet) => {
   packets.push(packet)
