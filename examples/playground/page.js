@@ -69,7 +69,7 @@ function draw() {
     set(state, 'textContent', text)
     set(killButton, 'textContent', isRunning ? 'Kill' : 'Restart')
     set(killButton, 'ariaLabel', `${killButton.textContent} ${name}`)
-    set(busyButton, 'hidden', !isRunning)
+    set(busyButton, 'disabled', !isRunning)
     set(busyButton, 'ariaPressed', String(busy.has(name)))
     if (owners.has(name) && second !== shownSecond) animate(card, { scale: [1.06, 1] }, 400)
   }
@@ -153,6 +153,10 @@ document.onclick = ({ target, timeStamp }) => {
   lastPress = { button: target.value, at: timeStamp }
   press(target.value)
   find('#share').textContent = 'Copy link' // the copied link doesn't include this press
+}
+// A held Enter key would click the focused button over and over.
+document.onkeydown = (event) => {
+  if (event.key === 'Enter' && event.repeat) event.preventDefault()
 }
 find('#share').onclick = share
 // Unlike `hashchange`, this also fires for a link that's the same as the page's address.
