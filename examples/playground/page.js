@@ -113,10 +113,8 @@ function set(element, property, value) {
 function drawEvent({ at, name, type, peer }) {
   const list = find('#log > div')
   const time = `<span class="quiet">${(at / 1000).toFixed(2).padStart(6)} s</span>`
-  list.insertAdjacentHTML(
-    'beforeend',
-    `<div>${time}  ${name} got <b class="${type}">${type.padEnd(14)}</b> ${peer}</div>`,
-  )
+  const event = `<b class="${type}">${type.padEnd(14)}</b> <span class="peer">${peer}</span>`
+  list.insertAdjacentHTML('beforeend', `<div>${time}  ${name} got ${event}</div>`)
   if (list.children.length > SHOWN_EVENTS) list.firstElementChild.remove()
 }
 
