@@ -67,11 +67,19 @@ export function textAt(url: string, init?: RequestInit): Promise<string | undefi
     .catch(() => undefined)
 }
 
-/** Waits for a truthy result, and returns it. Fails after two minutes. */
-export async function until<Value>(what: string, check: () => Value | Promise<Value>): Promise<Value & {}> {
+/**
+ * Waits for a truthy result, and returns it. Fails after two minutes.
+ * @param lastSeen returns what `check` last saw, for the failure's message
+ */
+export async function until<Value>(
+  what: string,
+  check: () => Value | Promise<Value>,
+  lastSeen?: () => string,
+): Promise<Value & {}> {
   for (const endsAt = Date.now() + 120_000; Date.now() < endsAt; await wait(50)) {
     const value = await check()
     if (value) return value
   }
-  return assert.fail(`timed out waiting until ${what}`)
+  const detail = lastSeen === undefined ? '' : `. Last seen: ${lastSeen()}`
+  return assert.fail(`timed out waiting until ${what}${detail}`)
 }
