@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci && npm ci --prefix docs/site && npm run build --prefix docs/site
         env:
           BASE_PATH: /${{ github.event.repository.name }} # remove it for a custom domain

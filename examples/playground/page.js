@@ -167,7 +167,7 @@ sim.simulation.network.links.addRule((packet) => {
   return 'pass'
 })
 draw()
-for (let before = performance.now(); ; ) {
+for (let before = performance.now(); ;) {
   const now = await new Promise(requestAnimationFrame)
   if (now - before < STEP_MS) continue
   await sim.run(Math.min(now - before, MAX_STEP_MS))

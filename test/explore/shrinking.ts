@@ -21,7 +21,7 @@ export async function shrinkTrial(trial: Trial, fails: (smaller: Trial) => Promi
     smallest = smaller
     return true
   }
-  for (let before: Trial | undefined; before !== smallest && runs < MAX_RUNS; ) {
+  for (let before: Trial | undefined; before !== smallest && runs < MAX_RUNS;) {
     before = smallest
     await shrinkFaults(() => smallest, attempt)
     for (let member = smallest.members; member >= 1; member--) await attempt(withoutMember(smallest, member))

@@ -70,7 +70,7 @@ async function shortened(input: Input, outcome: OutcomeOf): Promise<Input | unde
   if (expected === '') return undefined
   let best = input
   for (let step = best.bytes.length >> 1; step >= 1; step >>= 1) {
-    for (let at = 0; at < best.bytes.length; ) {
+    for (let at = 0; at < best.bytes.length;) {
       const bytes = Uint8Array.from([...best.bytes.subarray(0, at), ...best.bytes.subarray(at + step)])
       if ((await outcome({ ...best, bytes })) === expected) best = { ...best, bytes }
       else at += step

@@ -45,7 +45,7 @@ async function run() {
     return 'pass'
   })
   // A hidden tab gets no animation frames, which pauses the cluster.
-  for (let before = 0; ; ) {
+  for (let before = 0; ;) {
     const now = await new Promise(requestAnimationFrame)
     if (now - before < STEP_MS) continue
     await sim.run(Math.min(now - before, 4 * STEP_MS))

@@ -93,12 +93,4 @@ export interface NetworkObserver {
 type PacketOutcome = 'sent' | 'delivered' | 'duplicated' | PacketDrop
 
 export type StreamOutcome =
-  | 'dialled'
-  | 'opened'
-  | 'accepted'
-  | 'refused'
-  | 'data'
-  | 'ended'
-  | 'destroyed'
-  | 'reset'
-  | 'gave up'
+  'dialled' | 'opened' | 'accepted' | 'refused' | 'data' | 'ended' | 'destroyed' | 'reset' | 'gave up'

@@ -96,13 +96,14 @@ export class BroadcastQueue {
     assert(bytes.length <= this.#maxBytes, 'a broadcast fits into a packet')
 
     const replaced = about === undefined ? undefined : this.#byMember.get(about)
+    const inheritedDone = replaced?.done
     if (replaced !== undefined) {
       this.#remove(replaced)
-      if (done === undefined) done = replaced.done
-      else this.#finish(replaced)
+      if (done !== undefined) this.#finish(replaced)
     }
 
-    this.#insert({ bytes, about, done, urgent, transmits, length: bytes.length, id: this.#nextId++ })
+    const id = this.#nextId++
+    this.#insert({ bytes, about, done: done ?? inheritedDone, urgent, transmits, length: bytes.length, id })
 
     while (this.size > this.maxEntries) {
       const last = this.#sorted.at(-1) as Broadcast
@@ -125,7 +126,7 @@ export class BroadcastQueue {
   draw(budgetBytes: number, maxParts: number, limit: number, transmissions: number): Uint8Array[] {
     const drawn: Broadcast[] = []
     let maxLength = budgetBytes - PART_OVERHEAD_BYTES
-    for (let at = 0; at < this.size && drawn.length < maxParts; ) {
+    for (let at = 0; at < this.size && drawn.length < maxParts;) {
       const next = this.#sorted[at] as Broadcast
       if (next.length > maxLength) {
         // `next` doesn't fit. Broadcasts with the same urgency and transmit count are sorted from long to short, so one

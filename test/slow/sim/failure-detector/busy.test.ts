@@ -84,7 +84,7 @@ describe('the warning about a process with turns that are too short for a warnin
     const texts: string[] = []
     Object.assign(cluster.host('m-1'), host)
     cluster.member('m-1').on('warning', ({ code, message }) => texts.push(`${code}: ${message}`))
-    for (const endsAt = cluster.now + 60_000; cluster.now < endsAt; ) {
+    for (const endsAt = cluster.now + 60_000; cluster.now < endsAt;) {
       cluster.busy('m-1', turnMs)
       await cluster.run(turnMs / 2)
       if (idleMs > 0) cluster.busy('m-1', 0)

@@ -109,7 +109,7 @@ async function send(
 ): Promise<string[]> {
   const sent: string[] = []
   const sending = (async () => {
-    for (const end = cluster.now + forMs; cluster.now < end; ) {
+    for (const end = cluster.now + forMs; cluster.now < end;) {
       const name = `event-${sent.length}`
       cluster
         .member(senders[sent.length % senders.length] as string)
