@@ -6,6 +6,8 @@ set -euo pipefail
 copy_libraries() { # program, root folder of the layer
   # ldd fails for a static program.
   { ldd "$1" 2>/dev/null | grep -o '/[^ ]*' || true; } | xargs -r cp -L --parents -t "$2"
+  # Without this index, the loader misses libraries outside its default folders, such as those of a newer GCC.
+  cp --parents /etc/ld.so.cache "$2"
 }
 
 # Stands in for node:26-slim: Node.js, a shell and the user 1000.
