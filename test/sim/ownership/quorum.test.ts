@@ -183,6 +183,15 @@ describe('a majority with expectedMembers', () => {
     assert.equal(await shareWithKeys(cluster, cluster.names, 20_000), 1)
   })
 
+  itWithQuorum('keeps its keys as a bare majority with round trips of under a probe interval', 5, async (cluster) => {
+    for (const name of ['m-4', 'm-5']) cluster.crash(name, { how: 'unplugged' })
+    await cluster.run(20_000)
+
+    cluster.lag('m-2', 300)
+    cluster.lag('m-3', 600)
+    assert.equal(await shareWithKeys(cluster, cluster.names, 60_000), 1)
+  })
+
   itWithQuorum('counts late acks, and so mostly keeps its keys with round trips of 3 s', 5, async (cluster) => {
     cluster.links({ latencyMs: 1500 })
     const share = await shareWithKeys(cluster, cluster.names, 60_000)
