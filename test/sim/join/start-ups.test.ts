@@ -234,6 +234,33 @@ describe('D-10: a seed that fails over TCP', () => {
     assert.equal(pods.filter(({ isReady }) => isReady).length, 0)
   })
 
+  for (const blocked of [[], ['10.0.0.2']]) {
+    it(`isn't blamed on a firewall if its port opens before the ping, beside ${blocked.length} blocked`, async () => {
+      const world = new World()
+      await world.deploy('web', [SEED, ...blocked])
+      const options = { name: 'restarted', snapshotPath: '/snapshot' }
+      const first = world.add(OWN, options)
+      await world.finish(first.join([SEED]))
+      await world.run(2000)
+      await world.finish(first.destroy())
+      await world.run(10_000)
+
+      const pod = world.add(OWN, options)
+      for (const ip of [SEED, ...blocked]) world.machineAt(ip).rejectsStreams = 'refused'
+      world.simulation.network.links.addRule(({ from, to, carries }) => {
+        if (from === OWN && to === SEED && carries === 'packet') world.machineAt(SEED).rejectsStreams = undefined
+        return 'pass'
+      })
+      await world.finish(pod.join([OWN]))
+
+      // With a peer that's searching too, the member tries to start a cluster, and pings the failed seeds first.
+      void world.add('10.1.0.2').join([OWN, 'no-such-name'])
+      await world.until(() => pod.isReady && pod.size === 3 + blocked.length)
+      const blamed = pod.warnings.join().match(/10\.0\.0\.\d/g) ?? []
+      assert.deepEqual(blamed, blocked)
+    })
+  }
+
   it('has rejected a member that its allowedCidrs exclude', async () => {
     const world = new World()
     await world.deploy('web', [SEED], { allowedCidrs: ['10.0.0.0/16'] })
