@@ -9,7 +9,7 @@ const contextAtImport = new AsyncResource('rollcall')
 /**
  * Runs `task` in the async context that was active when rollcall was imported. That context is normally empty. Each
  * task gets its own `AsyncResource`. If tasks shared one, a call to `AsyncLocalStorage.enterWith` would permanently
- * change that shared context on Node.js versions before 24.
+ * change that shared context under `node --no-async-context-frame`.
  */
 export function detached<Result>(task: () => Result): Result {
   return contextAtImport.runInAsyncScope(() => new AsyncResource('rollcall').runInAsyncScope(task))

@@ -1,4 +1,5 @@
-// Processes that start from one V8 startup snapshot have the same heap, including any random bytes in it.
+// A V8 startup snapshot can have rollcall in it, but no member. Processes that start from one snapshot have the same
+// heap, so a member that had drawn random bytes before would give them all the same nonces.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { it } from 'node:test'
@@ -6,27 +7,30 @@ import { build } from 'esbuild'
 import { ROOT, run, temporaryFolder } from '../package/built.ts'
 import { LIMIT } from './support.ts'
 
-// The program uses the host alone, because Node.js 20 can't take a snapshot of a process in which a member has run.
 const PROGRAM = `
   import { startupSnapshot } from 'node:v8'
+  import { Membership } from './src/index.ts'
   import { nodeHost } from './src/node/host.ts'
-  import { Address } from './src/wire/address.ts'
 
-  function nonce() {
-    const bytes = new Uint8Array(12)
-    nodeHost().entropy(bytes)
-    return bytes.join()
+  const options = { bind: '127.0.0.1:0', secretKey: 'cm9sbGNhbGwtc21va2UtMQ==' }
+  try {
+    new Membership(options)
+  } catch (error) {
+    console.log(error.message)
   }
 
-  nonce()
   startupSnapshot.setDeserializeMainFunction(async () => {
-    const handlers = { packet() {}, stream() {}, sendFailed() {}, failed() {} }
-    const transport = await nodeHost().bind(new Address(Uint8Array.of(127, 0, 0, 1), 0), handlers)
-    console.log(nonce())
-    await transport.close()
+    const nonce = new Uint8Array(12)
+    nodeHost().entropy(nonce)
+
+    const [one, two] = [new Membership(options), new Membership(options)]
+    await one.join([])
+    await two.join([one.local.address], { required: true })
+    console.log(JSON.stringify({ size: two.size, nonce: nonce.toHex() }))
+    await Promise.all([one.destroy(), two.destroy()])
   })`
 
-it('processes from one startup snapshot get different nonces', LIMIT, async (t) => {
+it('members are created only after a startup snapshot is restored, and get different nonces', LIMIT, async (t) => {
   const folder = temporaryFolder('startup-snapshot')
   t.after(folder.remove)
   const outfile = join(folder.path, 'program.cjs')
@@ -41,6 +45,10 @@ it('processes from one startup snapshot get different nonces', LIMIT, async (t) 
     assert.equal(code, 0, output)
     return output
   }
-  await node('--build-snapshot', outfile)
-  assert.notEqual(await node(), await node())
+  assert.match(await node('--build-snapshot', outfile), /startup snapshot, so create members only after it's restored/)
+
+  const first = JSON.parse(await node())
+  const second = JSON.parse(await node())
+  assert.deepEqual([first.size, second.size], [2, 2])
+  assert.notEqual(first.nonce, second.nonce)
 })

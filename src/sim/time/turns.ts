@@ -16,8 +16,7 @@ const IS_FAKE: boolean = 'clock' in setImmediate
 
 /**
  * How many turns we queue at once, so that they share one iteration of the Node.js event loop. That's faster, because
- * an iteration costs ten times as much as a callback. On Node.js 20, a turn takes 0.8 µs on its own, and 0.06 µs in a
- * batch.
+ * an iteration costs ten times as much as a callback.
  */
 const BATCH_TURNS = 64
 
