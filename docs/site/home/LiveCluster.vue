@@ -14,12 +14,14 @@ const FAULTS = { killed: 'Kill', unplugged: 'Unplug' }
 const states = ref({})
 const events = ref([])
 const packets = ref([])
+const isBrowserTooOld = ref(false)
 /** How each member that isn't running has crashed. */
 const faults = reactive({})
 let worker
 let lastId = 0
 
 onMounted(() => {
+  isBrowserTooOld.value = !Map.prototype.getOrInsert
   const numbered = (items) => items.map((item) => ({ ...item, id: ++lastId }))
   worker = new Worker(withBase('/cluster-worker.js'), { type: 'module' })
   worker.onmessage = ({ data }) => {
@@ -41,7 +43,8 @@ const flight = ({ from, to }) => ({ ...place(to), '--left': place(from).left, '-
 
 <template>
   <section class="live" aria-label="Live cluster">
-    <p><b>Try it:</b> kill a process, or unplug its machine.</p>
+    <p v-if="isBrowserTooOld">This browser is too old to run rollcall. Try its latest version.</p>
+    <p v-else><b>Try it:</b> kill a process, or unplug its machine.</p>
     <div class="network">
       <svg aria-hidden="true" viewBox="0 0 100 100" preserveAspectRatio="none">
         <polyline

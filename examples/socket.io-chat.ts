@@ -1,13 +1,13 @@
 // A multi-server Socket.IO chat. Start three servers and open their pages. Each path is a room, for example
 // http://127.0.0.1:3001/cats and http://127.0.0.1:3002/cats.
 //
-//   node --import tsx examples/socket.io/chat.ts 3001
-//   node --import tsx examples/socket.io/chat.ts 3002
-//   node --import tsx examples/socket.io/chat.ts 3003
+//   node examples/socket.io-chat.ts 3001
+//   node examples/socket.io-chat.ts 3002
+//   node examples/socket.io-chat.ts 3003
 import { createServer } from 'node:http'
 import { Membership } from 'rollcall'
 import { Server } from 'socket.io'
-import { clusterAdapter } from './adapter.ts'
+import { clusterAdapter } from './socket.io/adapter.ts'
 
 const port = Number(process.argv[2] ?? 3001)
 const page = `<!doctype html>
