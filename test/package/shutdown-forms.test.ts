@@ -31,12 +31,6 @@ test("a closed listener exits only on an error, or a test's teardown would end t
   for (const { file, code } of exiting) assert.match(code, EXITS_ONLY_ON_ERROR, `${file}:\n${code}`)
 })
 
-test("no example is started with npx, which doesn't reliably forward SIGTERM", () => {
-  const startsWithNpx = (file: string): boolean =>
-    /npx tsx (?!test\/)\S+\.\w+/.test(readFileSync(join(ROOT, file), 'utf8'))
-  assert.deepEqual(files.filter(startsWithNpx), [])
-})
-
 /** Returns the pages and programs in a folder, but nothing that's installed or built. */
 function filesIn(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {

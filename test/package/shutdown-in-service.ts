@@ -5,7 +5,6 @@
 // readme.test.ts runs these tests, because it has the built package.
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { transformSync } from 'esbuild'
 import { run } from './built.ts'
 import { codeIn } from './documented.ts'
 
@@ -115,11 +114,10 @@ async function testProgram(t: TestContext, folder: string, documented: Documente
 }
 
 async function testInFramework(t: TestContext, folder: string): Promise<void> {
-  const source = codeIn('recipes/frameworks.md#If the framework starts the server', 'ts', {
+  const program = codeIn('recipes/frameworks.md#If the framework starts the server', 'ts', {
     'secretKey: process.env.CLUSTER_KEY': "bind: '127.0.0.1:0'",
     "['10.0.0.2', '10.0.0.3']": '[seed]',
   })
-  const program = transformSync(source, { loader: 'ts' }).code
   const tests: Promise<void>[] = []
 
   for (const signal of ['SIGINT', 'SIGTERM']) {
@@ -141,7 +139,8 @@ function testOutcome(t: TestContext, folder: string, title: string, program: str
   const sendsSignal = program.includes("process.kill(process.pid, 'SIG")
   const skip = process.platform === 'win32' && sendsSignal && 'on Windows, kill() runs no handler'
   return t.test(title, { skip }, async () => {
-    const { code, output } = await run(process.execPath, ['--input-type=module', '--eval', SERVICE + program], folder)
+    const args = ['--input-type=module-typescript', '--eval', SERVICE + program]
+    const { code, output } = await run(process.execPath, args, folder)
     const steps = output.match(/(?<=^step: ).*/gm) ?? []
     assert.deepEqual({ code, steps }, expected, `exit code ${code}:\n${output}`)
   })
