@@ -1,4 +1,4 @@
-// The same seed gives the same run: in one process, in another process, and on each version of Node.
+// The same seed gives the same run: in one process, and in another.
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
