@@ -130,3 +130,48 @@ describe('a member that restarts without its disk and leaves during a partition'
     },
   )
 })
+
+describe('without a running seed', () => {
+  const setup = { file: import.meta.url, seeds: 4 }
+
+  /** Returns how many packets go to `name` in the next minute. */
+  async function countPacketsTo(cluster: Cluster, name: string): Promise<number> {
+    let count = 0
+    cluster.simulation.network.links.addRule(({ to, carries }) => {
+      if (to === name && carries === 'packet') count++
+      return 'pass'
+    })
+    await cluster.run(60_000)
+    return count
+  }
+
+  itForEachSeed('D-83: a split heals within seconds, although most dead members stay dead', setup, async (cluster) => {
+    await cluster.start(5)
+    await cluster.run(3000)
+    for (const name of ['m-1', 'm-2', 'm-5']) cluster.crash(name)
+    cluster.partition([['m-3'], ['m-4']])
+    await cluster.run(70_000 + 1000 * cluster.seed)
+
+    cluster.heal()
+    await cluster.until(() => cluster.names.every((name) => cluster.member(name).size === 2), { withinMs: 2500 })
+  })
+
+  itForEachSeed('dead members get pings for only ten minutes', { ...setup, seeds: 1 }, async (cluster) => {
+    await cluster.start(4)
+    await cluster.run(3000)
+    for (const name of ['m-3', 'm-4']) cluster.crash(name)
+    await cluster.run(500_000)
+    assert.ok((await countPacketsTo(cluster, 'm-4')) > 10)
+
+    await cluster.run(60_000)
+    assert.equal(await countPacketsTo(cluster, 'm-4'), 0)
+  })
+
+  itForEachSeed('they get none if fewer than half have died', { ...setup, seeds: 1 }, async (cluster) => {
+    await cluster.start(5)
+    await cluster.run(3000)
+    for (const name of ['m-4', 'm-5']) cluster.crash(name)
+    await cluster.run(60_000)
+    assert.equal(await countPacketsTo(cluster, 'm-4'), 0)
+  })
+})
