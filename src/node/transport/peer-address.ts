@@ -1,6 +1,6 @@
 // Converts between our `Address` and the host strings and ports that Node.js uses. On a socket bound to `::`, Node.js
 // writes an IPv4 address in its IPv4-mapped form, `::ffff:a.b.c.d`. `addressOf` turns that into a plain 4-byte address.
-import { Address, isIpv4, isWildcard, parseIp } from '../../wire/address.ts'
+import { Address, canSendTo, isIpv4, parseIp } from '../../wire/address.ts'
 
 const MAPPED_PREFIX = '::ffff:'
 
@@ -29,11 +29,8 @@ export function addressOf(host: string | undefined, port: number | undefined): A
  * Returns `undefined` if that socket can't send to the address family of `to`.
  */
 export function sendableHost(local: Uint8Array, to: Address): string | undefined {
-  if (local.length === 4) return isIpv4(to.ip) ? to.host : undefined
-  if (!isIpv4(to.ip)) return to.host
-
-  // An IPv6 socket can only send to an IPv4 address if it's bound to `::`.
-  return isWildcard(local) ? MAPPED_PREFIX + to.host : undefined
+  if (!canSendTo(local, to.ip)) return undefined
+  return local.length === 16 && isIpv4(to.ip) ? MAPPED_PREFIX + to.host : to.host
 }
 
 /** Removes the interface from a link-local address (`%eth0`), and `::ffff:` from an IPv4 address. */

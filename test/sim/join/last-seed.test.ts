@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, mock } from 'node:test'
 import type { Seeds } from '../../../src/index.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { itForEachSeed } from '../support/seeds.ts'
 import { ips, type Pod, scenario, type World } from './support.ts'
 
 describe('after the last seed has stopped', () => {
@@ -74,5 +76,42 @@ describe('after the last seed has stopped', () => {
     calls = 0
     await world.run(60_000)
     assert.ok(calls < 45, `${calls} calls`)
+  })
+})
+
+describe("when the only seed's machine comes back", () => {
+  const setup = { file: import.meta.url, seeds: 6 }
+
+  /** Restarts m-1 after `downMs`, and lets it join through itself. */
+  async function reboot(cluster: Cluster, downMs: number, seeds: Seeds): Promise<void> {
+    cluster.crash('m-1', { how: 'unplugged' })
+    await cluster.run(downMs)
+    await cluster.restart('m-1', { joins: false })
+    void cluster.member('m-1').join(seeds)
+  }
+
+  itForEachSeed(
+    "its peers find it within half a second, without waiting for TCP's next try",
+    setup,
+    async (cluster) => {
+      await cluster.start(3)
+      await cluster.run(3000)
+      await reboot(cluster, 12_000 + 1370 * cluster.seed, [cluster.address('m-1')])
+      await cluster.until(() => cluster.member('m-1').size === 3, { withinMs: 500 })
+    },
+  )
+
+  itForEachSeed('a lone peer gets its early event, and reports none as missed', setup, async (cluster) => {
+    await cluster.start(2)
+    await cluster.run(3000)
+    const calls: string[] = []
+    cluster.member('m-2').onEvent('started', () => calls.push('started'))
+    cluster.member('m-2').on('warning', ({ code }) => code === 'events-missed' && calls.push(code))
+
+    const slowLookup = () => cluster.sleep(300).then(() => [cluster.address('m-1')])
+    await reboot(cluster, 40_000 + 337 * cluster.seed, slowLookup)
+    void cluster.member('m-1').sendEvent('started')
+    await cluster.run(130_000)
+    assert.deepEqual(calls, ['started'])
   })
 })
