@@ -5,20 +5,11 @@
 // `removeAllListeners` removes them. So subscriptions that are added in a row form a group, which has one such listener.
 import type { Context } from '../context.ts'
 import type { GuardedEmitter } from '../events/emitter.ts'
-import type { MembershipEvent, UserEvent } from '../events/events.ts'
+import type { UserEvent } from '../events/events.ts'
+import type { Publisher } from '../events/publisher.ts'
 import { guardListener } from './user-events.ts'
 
-interface Subscription {
-  readonly call: (event: UserEvent) => Promise<void>
-  /** The event whose listener has added this subscription, if any. As with any emitter, it doesn't get that event. */
-  readonly addedDuring: MembershipEvent | undefined
-}
-
-interface Group {
-  readonly byName: Map<string, Set<Subscription>>
-  /** The group's `user-event` listener. */
-  readonly listener: (event: UserEvent) => void
-}
+type Subscription = (event: UserEvent) => Promise<void>
 
 export class EventSubscriptions {
   readonly #context: Context
@@ -32,17 +23,13 @@ export class EventSubscriptions {
 
   /** Subscribes to the user events with this name, and returns a function that unsubscribes. */
   add(name: string, listener: (payload: never, event: UserEvent) => unknown): () => void {
-    const call = guardListener(this.#context, 'onEvent listener', name, listener)
-    const subscription = { call, addedDuring: this.#context.events.current }
-
+    const subscription = guardListener(this.#context, 'onEvent listener', name, listener)
     const group = this.#groupAtEnd()
-    const subscriptions = group.byName.getOrInsertComputed(name, () => new Set())
-    subscriptions.add(subscription)
+    group.add(name, subscription)
 
     return () => {
-      if (!subscriptions.delete(subscription)) return
-      if (subscriptions.size === 0) group.byName.delete(name)
-      if (group.byName.size === 0) this.#emitter.off('user-event', group.listener)
+      group.remove(name, subscription)
+      if (group.isEmpty) this.#emitter.off('user-event', group.listener)
     }
   }
 
@@ -51,20 +38,56 @@ export class EventSubscriptions {
     const latest = this.#latestGroup
     if (latest !== undefined && latest.listener === this.#emitter.listeners('user-event').at(-1)) return latest
 
-    const byName: Group['byName'] = new Map()
-    const listener = (event: UserEvent): void => this.#deliver(event, byName.get(event.name))
-    this.#emitter.on('user-event', listener)
-    this.#latestGroup = { byName, listener }
-    return this.#latestGroup
+    const group = new Group(this.#context.events)
+    this.#emitter.on('user-event', group.listener)
+    this.#latestGroup = group
+    return group
+  }
+}
+
+class Group {
+  readonly #events: Publisher
+  readonly #byName = new Map<string, Set<Subscription>>()
+  /**
+   * As with any emitter, an event goes to those who were subscribed when its first listener was called. So if a listener
+   * changes this group, we first note who gets the current event.
+   */
+  #beforeChange: { readonly event: UserEvent; readonly recipients: readonly Subscription[] } | undefined
+
+  constructor(events: Publisher) {
+    this.#events = events
   }
 
-  #deliver(event: UserEvent, subscriptions: Iterable<Subscription> = []): void {
-    const { current } = this.#context.events
+  /** The group's `user-event` listener. Each subscription gets its own copy of the event, because it may edit that. */
+  readonly listener = (event: UserEvent): void => {
+    for (const subscription of this.#recipientsOf(event.name)) void subscription({ ...event })
+  }
 
-    // A listener may subscribe, unsubscribe and edit its event, so we copy both the list and the event.
-    for (const { call, addedDuring } of [...subscriptions]) {
-      const isTooNew = addedDuring !== undefined && addedDuring === current
-      if (!isTooNew) void call({ ...event })
-    }
+  get isEmpty(): boolean {
+    return this.#byName.size === 0
+  }
+
+  add(name: string, subscription: Subscription): void {
+    this.#noteRecipients()
+    this.#byName.getOrInsertComputed(name, () => new Set()).add(subscription)
+  }
+
+  remove(name: string, subscription: Subscription): void {
+    this.#noteRecipients()
+    const subscriptions = this.#byName.get(name)
+    subscriptions?.delete(subscription)
+    if (subscriptions?.size === 0) this.#byName.delete(name)
+  }
+
+  #noteRecipients(): void {
+    const event = this.#events.current
+    this.#beforeChange =
+      event?.type === 'user-event' ? { event, recipients: this.#recipientsOf(event.name) } : undefined
+  }
+
+  #recipientsOf(name: string): readonly Subscription[] {
+    const noted = this.#beforeChange
+    const isNoted = noted !== undefined && noted.event === this.#events.current && noted.event.name === name
+    return isNoted ? noted.recipients : [...(this.#byName.get(name) ?? [])]
   }
 }

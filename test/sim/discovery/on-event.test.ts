@@ -67,6 +67,16 @@ describe('onEvent', () => {
     assert.deepEqual(await send('go'), ['added'])
   })
 
+  itForEachSeed('still gets the event during which it was replaced', setup, async (cluster) => {
+    const { member, listener, send } = await startOne(cluster)
+    member.on('user-event', () => {
+      stop()
+      stop = member.onEvent('go', listener('new'))
+    })
+    let stop = member.onEvent('go', listener('old'))
+    assert.deepEqual([await send('go'), await send('go'), await send('go')], [['old'], ['new'], ['new']])
+  })
+
   itForEachSeed('gives each listener its own copy of the event', setup, async (cluster) => {
     const { member, send } = await startOne(cluster)
     const names: string[] = []

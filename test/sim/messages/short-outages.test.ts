@@ -39,6 +39,19 @@ describe('after an outage of about a second', () => {
   )
 })
 
+describe('a member that has joined with replayOnJoin, over 512 events late', () => {
+  const options = { replayOnJoin: true }
+
+  itForEachSeed('gets a missed event within 5 s too', { ...setup, seeds: 3, checked: 0, options }, async (cluster) => {
+    await cluster.start(2)
+    for (let count = 0; count < 600; count++) void cluster.member('m-1').sendEvent('earlier')
+    await cluster.run(10_000)
+    await cluster.start(2)
+    await cluster.run(5000)
+    await sendInOutage(cluster, 'm-2', 5000)
+  })
+})
+
 describe('without an outage', () => {
   const options = { internal: { pushPullIntervalMs: 3_600_000 } }
 
