@@ -2,7 +2,8 @@
 // reach only those of its name, and not visit the others.
 //
 // The subscriptions still act like `user-event` listeners: all are called in the order in which they were added, and
-// `removeAllListeners` removes them. So subscriptions that are added in a row form a group, which has one such listener.
+// `removeAllListeners` removes them. So subscriptions that are added in a row form a group, which has one such
+// listener.
 import type { Context } from '../context.ts'
 import type { GuardedEmitter } from '../events/emitter.ts'
 import type { UserEvent } from '../events/events.ts'
@@ -49,8 +50,8 @@ class Group {
   readonly #events: Publisher
   readonly #byName = new Map<string, Set<Subscription>>()
   /**
-   * As with any emitter, an event goes to those who were subscribed when its first listener was called. So if a listener
-   * changes this group, we first note who gets the current event.
+   * As with any emitter, an event goes to those who were subscribed when its first listener was called. So if a
+   * listener changes this group, we first note who gets the current event.
    */
   #beforeChange: { readonly event: UserEvent; readonly recipients: readonly Subscription[] } | undefined
 

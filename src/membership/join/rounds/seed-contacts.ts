@@ -1,5 +1,5 @@
-// The contacts that a group of seeds has in progress. If an address is slow to respond, a later round waits for the same
-// contact instead of opening a second connection.
+// The contacts that a group of seeds has in progress. If an address is slow to respond, a later round waits for the
+// same contact instead of opening a second connection.
 //
 // But while a machine is down, TCP waits up to 4 seconds between its attempts to connect. If no other seed is running,
 // a seed that comes back in that time starts a second cluster. So such a round also pings the address, and dials again
