@@ -47,7 +47,7 @@ process.on('exit', () => {
 })
 process.on('SIGINT', () => process.exit(1))
 
-const packages = ['moleculer@0.15', 'ioredis@6']
+const packages = ['moleculer@0.15', 'ioredis@5'] // Moleculer doesn't accept ioredis 6 as its peer
 execFileSync('npm', ['install', ...PIN_OPTIONS, '--silent', '--no-audit', '--prefix', place.path, ...packages])
 const link = join(place.path, 'node_modules', PACKAGE)
 mkdirSync(dirname(link), { recursive: true })
