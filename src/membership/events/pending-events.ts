@@ -1,5 +1,5 @@
-// Some events come from a timer, a moment after their cause: the replay for a new `member-join` listener, and
-// `owners-changed`. The simulator's `settle` waits for those, and asks here which are pending.
+// Some events come from a timer, a moment after their cause: the initial joins of a new `member-join` listener,
+// and `owners-changed`. The simulator's `settle` waits for those, and asks here which are pending.
 import type { Wiring } from '../wiring.ts'
 
 /** The parts of each `Membership`, which are private to it otherwise. */
@@ -11,7 +11,7 @@ export function trackPendingEvents(membership: object, wiring: Wiring): void {
 
 /**
  * Returns a function that checks whether the events that are pending now have been emitted. Later ones don't count,
- * because a loop around `on` and `off` always has another replay pending.
+ * because a loop around `on` and `off` always has another listener that waits for its initial joins.
  */
 export function pendingEventsCheck(membership: object): () => boolean {
   // To try a rollout, a test can put the `Membership` of another build into the simulator.
@@ -19,8 +19,8 @@ export function pendingEventsCheck(membership: object): () => boolean {
   if (wiring === undefined) return () => true
 
   const { events } = wiring.context
-  const awaited = new Set(events.pendingReplays)
-  const haveReplayed = (): boolean => !events.pendingReplays.some((replay) => awaited.has(replay))
+  const awaited = new Set(events.listenersAwaitingJoins)
+  const haveJoinsArrived = (): boolean => !events.listenersAwaitingJoins.some((listener) => awaited.has(listener))
   const haveOwnersChanged = wiring.ownership.checks.pendingEventsCheck()
-  return () => haveReplayed() && haveOwnersChanged()
+  return () => haveJoinsArrived() && haveOwnersChanged()
 }

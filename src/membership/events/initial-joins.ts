@@ -1,5 +1,6 @@
-// A replay tells a new `member-join` listener of the peers that were already there. This file keeps the pending
-// replays, and publisher.ts decides when they run.
+// A new `member-join` listener is first called once for each peer that's already there. These calls are its initial
+// joins. This file keeps track of the listeners that still wait for theirs, and publisher.ts decides when they get
+// them.
 //
 // We take the peers from the events emitted so far, because the member list can be ahead of them, and the listener
 // would get a join twice.
@@ -12,27 +13,29 @@ export interface JoinListener {
   readonly context: unknown
 }
 
-interface Replay {
+/** The initial joins that one listener waits for. */
+interface PendingJoins {
   /** The peers that joined before the listener was added. It gets later joins like any other listener. */
   readonly names: readonly string[]
-  /** 0, or if the listener was added during another replay, that replay's depth plus 1. */
+  /** 0, or if the listener was added during another listener's initial joins, that listener's depth plus 1. */
   depth: number
 }
 
 /**
- * A listener can add further listeners during its replay, and those need their replay before the next event too. But
- * RxJS's `repeat` adds one in every replay, without end. So a replay of this depth has to wait for `resetDepths`.
+ * While a listener gets its initial joins, it can add further listeners, which need theirs before the next event too.
+ * But with RxJS's `repeat`, every listener adds another, without end. So a listener at this depth has to wait for
+ * `resetDepths`.
  */
 const MAX_DEPTH = 4
 
-export class JoinReplays {
+export class InitialJoins {
   /** The peers that are neither dead nor left, by name, each as of its latest event. */
   readonly #presentPeers = new Map<string, Member>()
-  readonly #pending = new Map<JoinListener, Replay>()
+  readonly #pending = new Map<JoinListener, PendingJoins>()
   /** The depth for a listener that's added now. */
   #nextDepth = 0
 
-  /** The listeners that wait for their replay. */
+  /** The listeners that wait for their initial joins. */
   get pending(): readonly JoinListener[] {
     return [...this.#pending.keys()]
   }
@@ -52,27 +55,27 @@ export class JoinReplays {
     this.#pending.set(added, { names: [...this.#presentPeers.keys()], depth: this.#nextDepth })
   }
 
-  /** Cancels the replays of the listeners that were removed, even one that's in progress. */
+  /** Drops the initial joins of the listeners that were removed, even if a listener has got some of them already. */
   cancel(isRemoved: (pending: JoinListener) => boolean): void {
     for (const pending of this.#pending.keys()) {
       if (isRemoved(pending)) this.#pending.delete(pending)
     }
   }
 
-  /** Runs the pending replays, including those that they add, except those of `MAX_DEPTH`. */
-  run(): void {
+  /** Calls the waiting listeners, including any that they add, except those at `MAX_DEPTH`. */
+  deliver(): void {
     for (const [pending, { names, depth }] of this.#pending) {
       if (depth >= MAX_DEPTH) continue
 
       this.#nextDepth = depth + 1
-      this.#replay(pending, names)
+      this.#deliverTo(pending, names)
       this.#nextDepth = 0
     }
   }
 
-  /** Lets the next `run` include all pending replays. Call this only after the event loop has had a turn. */
+  /** Lets the next `deliver` reach all waiting listeners. Call this only after the event loop has had a turn. */
   resetDepths(): void {
-    for (const replay of this.#pending.values()) replay.depth = 0
+    for (const joins of this.#pending.values()) joins.depth = 0
   }
 
   /** `closed` is the last event, even for a listener that's added later. */
@@ -81,7 +84,7 @@ export class JoinReplays {
     this.#pending.clear()
   }
 
-  #replay(pending: JoinListener, names: readonly string[]): void {
+  #deliverTo(pending: JoinListener, names: readonly string[]): void {
     for (const name of names) {
       if (!this.#pending.has(pending)) return
 
