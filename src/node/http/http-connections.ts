@@ -11,7 +11,10 @@ interface Connection {
   response?: ServerResponse | undefined
   /** When that last happened. */
   idleSince: number
-  /** How many bytes the socket had read by then. Later ones may be a new request, or another protocol. */
+  /**
+   * How many bytes the socket had read by then. Later ones may be a new request, or another protocol. A pipelined
+   * request that had only begun to arrive is among the earlier ones, so its connection counts as idle.
+   */
   bytesRead: number
 }
 

@@ -1,4 +1,4 @@
-// The known limits of a restart of all (docs/internals/rare-limits.md#member-events).
+// The known limits of a restart of all ("Members disagree after all restart together" in known-issues.md).
 // The checks ask this class before they report a problem. It excuses one only if its cause is really there, and no
 // lapse may last forever.
 //

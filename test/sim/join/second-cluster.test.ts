@@ -1,4 +1,4 @@
-// Two clusters in one machine's port range merge (docs/internals/joining-and-draining.md), and looking for the second
+// Two clusters in one machine's port range merge (membership/join/rounds/seed-group.ts), and looking for the second
 // one doesn't harm whatever else has a port there.
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'

@@ -1,4 +1,4 @@
-// A sender whose event loop is blocked just after it has dialled (docs/internals/rare-limits.md#messages).
+// A sender whose event loop is blocked just after it has dialled (membership/connections/outgoing-connection.ts).
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
