@@ -2,7 +2,7 @@
 // type, it's the union of all error classes, so that comparing `code` narrows an error to its class.
 import type * as errors from '../base/errors.ts'
 import { BaseError } from '../base/errors.ts'
-import type { KeyringError } from './gossip/keyring.ts'
+import type { KeyringError } from './keyring/keyring.ts'
 
 /**
  * Any of rollcall's errors. Compare `code`, because messages can change between versions. That also narrows the type:

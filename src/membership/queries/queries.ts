@@ -12,11 +12,10 @@ import type { QueryRequest } from '../../serf/query/send.ts'
 import { MAX_QUERY_BYTES } from '../../serf/query/send.ts'
 import { parsePattern } from '../../serf/query/tag-patterns.ts'
 import type { QueryFilter } from '../../wire/messages/query-filter.ts'
-import type { ApplicationHost } from '../application.ts'
+import { type ApplicationHost, guardListener } from '../application.ts'
 import { abortSignal, checkNoReadyTag } from '../options.ts'
 import { decodePayload, encodePayload, type Payload, type ReceivedPayload } from '../payloads.ts'
 import { Query } from './query.ts'
-import { guardListener } from './user-events.ts'
 
 /** The options for `cluster.serf.query`. */
 export interface QueryOptions {

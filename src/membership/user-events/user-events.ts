@@ -1,16 +1,14 @@
 // Sends user events, and prepares received ones for their listeners. event-subscriptions.ts has `onEvent`, and the
 // protocol is in serf/user-events/.
 import { checkBoolean, checkText, optional, readOptions } from '../../base/check.ts'
-import { ClosedError, messageOf, OptionsError } from '../../base/errors.ts'
-import type { Driver } from '../../driver/driver.ts'
+import { ClosedError } from '../../base/errors.ts'
 import type { EventNotice } from '../../serf/notices.ts'
 import type { Serf } from '../../serf/serf.ts'
 import { MAX_SENT_BYTES } from '../../serf/user-events/events.ts'
-import { type ApplicationHost, callApplication } from '../application.ts'
 import type { Context } from '../context.ts'
 import type { UserEvent } from '../events/events.ts'
 import { warnIfUnsent } from '../events/failed-send-warning.ts'
-import { decodePayload, encodePayload, type Payload, type ReceivedPayload } from '../payloads.ts'
+import { decodePayload, encodePayload, type Payload } from '../payloads.ts'
 
 /** The options for `sendEvent`. */
 export interface SendEventOptions {
@@ -83,30 +81,6 @@ export function eventCommand(
 /** Converts a received user event to the object that listeners get. */
 export function userEventOf({ name, payload, lamportTime, coalesce }: EventNotice): UserEvent {
   return { type: 'user-event', name, ...decodePayload(payload), lamportTime, coalesce }
-}
-
-/**
- * Wraps a listener of `onEvent` or `onQuery` so that its errors become warnings. Any member can send any payload, and
- * a payload that the listener doesn't expect mustn't crash the process.
- * @throws OptionsError if `name` or `listener` is invalid
- */
-export function guardListener<Received extends ReceivedPayload & { readonly name: string }>(
-  { driver, host }: { readonly driver: Pick<Driver, 'warn'>; readonly host: ApplicationHost },
-  kind: string,
-  name: string,
-  listener: (payload: never, received: Received) => unknown,
-): (received: Received) => Promise<void> {
-  checkText(name, 'name')
-  if (typeof listener !== 'function') throw new OptionsError('listener', listener, 'must be a function')
-
-  return async (received) => {
-    const receivedName = received.name // The listener may edit `received`.
-    try {
-      await callApplication(host, kind, () => listener(received.payload as never, received))
-    } catch (error) {
-      driver.warn('event-invalid', `a listener for ${JSON.stringify(receivedName)} threw: ${messageOf(error)}`)
-    }
-  }
 }
 
 /** Warns if user events were still queued when the `Membership` closed. Call this after the close. */

@@ -1,8 +1,8 @@
 // Queries in whole clusters: responses, acks, filters, timeouts, and relays on lossy links.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { QueryOptions } from '../../../../src/membership/gossip/queries.ts'
-import type { Query } from '../../../../src/membership/gossip/query.ts'
+import type { QueryOptions } from '../../../../src/membership/queries/queries.ts'
+import type { Query } from '../../../../src/membership/queries/query.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
 

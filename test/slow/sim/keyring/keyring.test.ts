@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { utf8 } from '../../../../src/base/bytes.ts'
-import { KeyringError } from '../../../../src/membership/gossip/keyring.ts'
+import { KeyringError } from '../../../../src/membership/keyring/keyring.ts'
 import type { Membership } from '../../../../src/membership/membership.ts'
 import { parseKeyringFile } from '../../../../src/serf/files/keyring-file.ts'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'

@@ -7,7 +7,7 @@ import {
   Keyring,
   KeyringError,
   type KeyringResult,
-} from '../../../../src/membership/gossip/keyring.ts'
+} from '../../../../src/membership/keyring/keyring.ts'
 import { formatKey } from '../../../../src/wire/layers/keyring.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../../../../src/wire/messages/serf-messages.ts'
 import type { SerfKeyResponse } from '../../../../src/wire/types.ts'

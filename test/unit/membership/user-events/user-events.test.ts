@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { utf8 } from '../../../../src/base/bytes.ts'
 import { OptionsError } from '../../../../src/base/errors.ts'
-import { eventCommand, userEventOf } from '../../../../src/membership/gossip/user-events.ts'
+import { eventCommand, userEventOf } from '../../../../src/membership/user-events/user-events.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
 import { encodePayload } from '../payload-values.ts'
 

@@ -4,11 +4,12 @@
 // The subscriptions still act like `user-event` listeners: all are called in the order in which they were added, and
 // `removeAllListeners` removes them. So subscriptions that are added in a row form a group, which has one such
 // listener.
+
+import { guardListener } from '../application.ts'
 import type { Context } from '../context.ts'
 import type { GuardedEmitter } from '../events/emitter.ts'
 import type { UserEvent } from '../events/events.ts'
 import type { Publisher } from '../events/publisher.ts'
-import { guardListener } from './user-events.ts'
 
 type Subscription = (event: UserEvent) => Promise<void>
 

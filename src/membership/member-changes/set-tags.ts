@@ -7,7 +7,7 @@ import { encodeTags } from '../../wire/messages/tags.ts'
 import type { Context } from '../context.ts'
 import { MAX_TAG_BYTES } from '../options.ts'
 import { type GivenTags, readTags } from '../values/tags.ts'
-import { gossip } from './commands.ts'
+import { gossipChange } from './gossip-change.ts'
 
 export class OwnTags {
   readonly #context: Context
@@ -59,7 +59,7 @@ export class OwnTags {
         await starting
       }
 
-      await gossip(this.#context, 'the tags were updated locally', (serf, done) => this.#announce(serf, done))
+      await gossipChange(this.#context, 'the tags were updated locally', (serf, done) => this.#announce(serf, done))
     } catch (error) {
       // The `Membership` can close while this call waits. The caller can't foresee that, so we ignore a `ClosedError`.
       if (!(error instanceof ClosedError)) throw error
