@@ -1,4 +1,4 @@
-// When the event time in an ack leads to a push/pull. test/sim/messages/short-outages.test.ts has the normal case.
+// When the event time in an ack leads to a push/pull. test/sim/user-events/short-outages.test.ts has the normal case.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { NO_BYTES } from '../../../../src/base/bytes.ts'

@@ -1,7 +1,7 @@
 // A stream of user events while members join, leave and are killed.
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { interopTest } from './support/cluster.ts'
+import { interopTest } from '../support/cluster.ts'
 
 /** Fewer than the 512 recent events that a push/pull contains, so that none can be lost for good. */
 const EVENTS = 400

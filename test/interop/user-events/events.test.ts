@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { NO_BYTES } from '../../src/base/bytes.ts'
-import { interopTest } from './support/cluster.ts'
-import type { DrivenMember, Member, UserEvent } from './support/members.ts'
-import { TestPeer } from './support/test-peer.ts'
+import { NO_BYTES } from '../../../src/base/bytes.ts'
+import { interopTest } from '../support/cluster.ts'
+import type { DrivenMember, Member, UserEvent } from '../support/members.ts'
+import { TestPeer } from '../support/test-peer.ts'
 
 const PAYLOADS = {
   none: Buffer.alloc(0),
