@@ -1,4 +1,4 @@
-// Prints the false deaths at the start of a partial partition, for "Partial partitions" in docs/reference/limits.md.
+// Prints the false deaths at the start of a partial partition, for docs/internals/decisions/0009-partial-partitions.md.
 // Zones a and b lose their link, and both still reach zone c. The members are simulated, and have the default options.
 //
 //   npm run bench bench/zones.ts                                      20 seeds for each row

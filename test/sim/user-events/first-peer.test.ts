@@ -1,4 +1,4 @@
-// The user events that a member has sent before it meets its first peer (docs/reference/limits.md#user-events).
+// The user events that a member has sent before it meets its first peer.
 // test/slow/sim/user-events/old-events.test.ts has the cases with larger clusters, restarts and partitions.
 // docs/internals/decisions/0008-early-user-events.md describes three simpler designs, each of which fails a test here.
 import assert from 'node:assert/strict'
