@@ -21,6 +21,8 @@ const PLACES = { 'web-1': [27, 13], 'web-2': [73, 13], 'web-3': [83, 52], 'web-4
 const CUTS = ['', 'M0 33H50V0', 'M0 33H100', 'M0 33H50V70H100', 'M0 33H50V70H0']
 const SHOWN_SECONDS = 20
 const SHOWN_EVENTS = 40
+/** The log counts as scrolled to its end within this distance, because browsers round the position. */
+const LOG_END_PX = 2
 /** How long a packet's animation lasts. On the simulated network it takes under a millisecond. */
 const PACKET_MS = 600
 /** The time between simulation steps. Shorter steps would use more CPU. */
@@ -86,7 +88,7 @@ function draw() {
   set(find('#owner'), 'textContent', owner)
   find('path').setAttribute('d', CUTS[splitAt])
   set(find('#split'), 'textContent', splitAt > 0 ? 'Connect the network' : 'Split the network')
-  for (const memberEvent of events.splice(0)) drawEvent(memberEvent)
+  if (events.length > 0) drawEvents(events.splice(0))
   for (const { from, to } of packets.splice(0)) drawPacket(from, to)
   for (const packet of document.querySelectorAll('.packet')) {
     if (!sim.names.includes(packet.dataset.to)) packet.remove()
@@ -108,6 +110,18 @@ function cardStatus(name) {
 /** Sets a property only if it changed, because screen readers announce every update. */
 function set(element, property, value) {
   if (element[property] !== value) element[property] = value
+}
+
+/**
+ * The log is a reversed column, so its end is at `scrollTop` 0, and it follows new lines from there. Anywhere else, the
+ * browser keeps the visible lines in place, which is right if you've scrolled up. But the wheel can also leave the log
+ * a pixel past its end, so we put it back.
+ */
+function drawEvents(memberEvents) {
+  const log = find('#log')
+  const isAtEnd = log.scrollTop > -LOG_END_PX
+  for (const memberEvent of memberEvents) drawEvent(memberEvent)
+  if (isAtEnd) log.scrollTop = 0
 }
 
 function drawEvent({ at, name, type, peer }) {
