@@ -21,6 +21,11 @@ const MEMBER_EVENTS = ['join', 'suspect', 'recover', 'dead', 'leaving', 'left', 
 export const events = []
 /** The instances that ran the job when it was last due. */
 export const owners = new Set()
+/**
+ * The instances that had joined, but couldn't name an owner when the job was last due. An instance that stops hearing
+ * from its peers assumes that it's cut off, and waits until it hears from one again or has at most one left.
+ */
+export const cutOff = new Set()
 /** For each second, the instances that ran the job. */
 export const runs = []
 export const busy = new Set()
@@ -62,7 +67,10 @@ function startInstance({ name, membership, clock }) {
   const setInterval = (task) =>
     clock.after((currentSecond() + 1) * 1000 - sim.now, () => {
       owners.delete(name)
+      cutOff.delete(name)
       task()
+      // `owners` can start timers, so if the page asked while it draws, a run would depend on the frame rate.
+      if (membership.isReady && membership.owners('report').length === 0) cutOff.add(name)
       setInterval(task)
     })
   const runJob = () => {
@@ -86,6 +94,7 @@ const ACTIONS = {
     }
     sim.crash(name)
     owners.delete(name)
+    cutOff.delete(name)
     return `${name} was killed.`
   },
   busy(name) {

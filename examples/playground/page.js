@@ -2,6 +2,7 @@
 import {
   busy,
   currentSecond,
+  cutOff,
   events,
   fastForward,
   link,
@@ -102,6 +103,7 @@ function cardStatus(name) {
 
   const membership = sim.member(name)
   if (!membership.isReady) return { style: '', text: 'still joining' }
+  if (cutOff.has(name)) return { style: '', text: 'cut off, waiting' }
 
   const seen = membership.members({ state: 'alive' }).length - 1
   return { style: '', text: `sees ${seen} ${seen === 1 ? 'other' : 'others'}` }
