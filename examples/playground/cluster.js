@@ -117,6 +117,7 @@ const ACTIONS = {
 }
 
 const BUTTONS = ['split', ...NAMES.flatMap((name) => [`kill ${name}`, `busy ${name}`])]
+const replaySteps = recorded.presses.filter(canReplay)
 
 /** Presses one of `BUTTONS`, canceling any replay. */
 export function press(button) {
@@ -149,9 +150,8 @@ export async function start() {
   // Without those, a split would be slow to heal once web-1 is killed.
   for (const name of NAMES) sim.member(name).join(NAMES)
 
-  const steps = recorded.presses.filter(canReplay)
-  for (const { at, button } of steps) pressAt(at, button, { isReplay: true })
-  if (steps.length > 0) last.sentence = 'This is a replay.'
+  for (const { at, button } of replaySteps) pressAt(at, button, { isReplay: true })
+  if (replaySteps.length > 0) last.sentence = 'This is a replay.'
   await sim.run(READY_MS - sim.now)
 }
 
@@ -171,6 +171,18 @@ export async function fastForward(onProgress) {
 function msUntilReplay() {
   const [first] = presses
   return first === undefined ? 0 : Math.floor(first.at - LEAD_MS - sim.now)
+}
+
+/** Says when a replay's next step comes, or that none will. Returns '' if the page wasn't opened with a replay. */
+export function replayStatus() {
+  if (replaySteps.length === 0) return ''
+
+  const coming = presses.filter(({ isReplay, hasPlayed }) => isReplay && !hasPlayed)
+  if (coming.length === 0) return 'The replay has ended.'
+
+  const step = replaySteps.length - coming.length + 1
+  const nextAt = coming.reduce((earliest, { at }) => Math.min(earliest, at), Infinity)
+  return `Replay: step ${step} of ${replaySteps.length} in ${Math.ceil((nextAt - sim.now) / 1000)} s`
 }
 
 /**

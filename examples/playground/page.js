@@ -9,6 +9,7 @@ import {
   NAMES,
   owners,
   press,
+  replayStatus,
   runs,
   sentences,
   sim,
@@ -87,6 +88,7 @@ function draw() {
   const [event, owner] = sentences()
   set(find('#event'), 'textContent', event)
   set(find('#owner'), 'textContent', owner)
+  set(find('#replay'), 'textContent', replayStatus())
   find('path').setAttribute('d', CUTS[splitAt])
   set(find('#split'), 'textContent', splitAt > 0 ? 'Connect the network' : 'Split the network')
   if (events.length > 0) drawEvents(events.splice(0))
