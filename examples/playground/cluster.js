@@ -11,7 +11,7 @@ const BUSY_MS = 500
 const READY_MS = 4_000
 /** A replay starts this long before the first button press. */
 const LEAD_MS = 2_500
-/** Presses after this time are ignored, because a replay has to fast-forward to the first one. */
+/** A link can't hold presses after this time, because a replay has to fast-forward to the first one. */
 const LONGEST_REPLAY_MS = 3_600_000
 /** How far a fast-forward goes before the page is drawn again. */
 const FAST_FORWARD_MS = 5_000
@@ -141,6 +141,11 @@ function pressAt(at, button, { isReplay }) {
 /** The URL fragment that replays this run. */
 export function link() {
   return formatLink({ seed: sim.seed, presses })
+}
+
+/** Whether the link would replay all of this run's presses. */
+export function canLink() {
+  return presses.every(canReplay)
 }
 
 /** Starts the instances and schedules any button presses in the URL. */

@@ -1,6 +1,7 @@
 // Renders the cluster from cluster.js. The page's buttons call `press`.
 import {
   busy,
+  canLink,
   currentSecond,
   cutOff,
   events,
@@ -154,6 +155,8 @@ function animate(element, frames, duration) {
 
 /** Copies the link. It's also put in the address bar, in case the browser blocks the clipboard. */
 async function share({ target }) {
+  if (!canLink()) return find('#no-link').showPopover()
+
   history.replaceState(null, '', link())
   const copied = navigator.clipboard?.writeText(location.href) ?? Promise.reject()
   target.textContent = await copied.then(
