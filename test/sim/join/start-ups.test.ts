@@ -354,7 +354,7 @@ describe('while members leave', () => {
     const { name } = leaver.local
     const { machine } = away.host
     machine.isUp = false
-    machine.loop.pause()
+    away.loop.pause()
     await world.finish(leaver.leave())
     leaver.host.machine.isUp = false
     world.dns('web', ips(0, 4).slice(1))
@@ -364,7 +364,7 @@ describe('while members leave', () => {
     // The others' connections wait for it, so their check of the seeds gets its old list.
     machine.isUp = true
     await world.run(4000)
-    machine.loop.resume()
+    away.loop.resume()
     await world.run(25_000)
     assert.deepEqual([joined.includes(name), joined.includes(away.local.name)], [false, true])
   })

@@ -6,7 +6,7 @@ import type { Stream } from '../../../src/driver/host.ts'
 import { Membership, type MembershipOptions } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import type { SimHost } from '../../../src/sim/host.ts'
-import { EventLoop } from '../../../src/sim/machine/event-loop.ts'
+import type { EventLoop } from '../../../src/sim/machine/event-loop.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
@@ -17,11 +17,12 @@ import { seeds } from '../support/seeds.ts'
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }
 
 const CLOSED_PORT = 1
-/** Linux's default size of a socket's receive buffer. */
-const BUFFER_BYTES = 212_992
+
+/** No process here runs in the machine's default event loop, so a fault in that loop would do nothing. */
+type SharedMachine = Omit<Machine, 'loop'>
 
 export interface Pod extends Membership {
-  readonly host: SimHost
+  readonly host: Omit<SimHost, 'machine'> & { readonly machine: SharedMachine }
   /** The event loop of this process alone. */
   readonly loop: EventLoop
   /** The `ip:port` of each connection that it has opened. */
@@ -37,22 +38,12 @@ export class World extends Cluster {
   /** Addresses at which each machine reaches itself: Debian's address for its own name, and any that a test adds. */
   readonly loopbackIps = new Set(['127.0.1.1'])
   readonly #machines = new Map<string, Machine>()
-  readonly #lagRandom = this.simulation.random('lag')
   readonly #expectedMessages: RegExp[]
 
   constructor(seed = 1, transcript: TranscriptDetail = 'off') {
     const expected: RegExp[] = []
     super({ seed, transcript, expectedErrors: (error) => expected.some((pattern) => withMessage(pattern)(error)) })
     this.#expectedMessages = expected
-
-    // The network hands a packet to the event loop of the machine that it finds for the address. So for a bound port,
-    // it has to find the machine as that port's process sees it (`#withOwnLoop`).
-    const { network } = this.simulation
-    const machineAt = network.machineAt.bind(network)
-    network.machineAt = (address) => {
-      const machine = machineAt(address)
-      return machine?.sockets.get(address.port)?.machine ?? machine
-    }
   }
 
   /** Declares the errors with such a message, like `expectedErrors`. */
@@ -62,7 +53,7 @@ export class World extends Cluster {
   }
 
   /** Returns the machine with this IP address, which refuses connections from now on. Other addresses are silent. */
-  machineAt(ip: string): Omit<Machine, 'loop'> {
+  machineAt(ip: string): SharedMachine {
     const machine = this.#machines.get(ip) ?? this.simulation.machine(ip, ip)
     this.#machines.set(ip, machine)
     return machine
@@ -71,7 +62,7 @@ export class World extends Cluster {
   /** Starts a proxy with nothing behind it, which accepts each connection and hangs up. */
   async proxyAt(ip: string): Promise<void> {
     const handlers = { packet() {}, stream: () => undefined, sendFailed() {}, failed() {} }
-    await this.simulation.host(this.#withOwnLoop(ip)).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
+    await this.#newProcessAt(ip).bind(new Address(parseIp(ip) as Uint8Array, 7946), handlers)
   }
 
   /** Starts an HTTP server, which takes whatever a member sends for a bad request. */
@@ -84,12 +75,12 @@ export class World extends Cluster {
       closed() {},
     })
     const handlers = { packet() {}, stream, sendFailed() {}, failed() {} }
-    await this.simulation.host(this.#withOwnLoop(ip)).bind(new Address(parseIp(ip) as Uint8Array, port), handlers)
+    await this.#newProcessAt(ip).bind(new Address(parseIp(ip) as Uint8Array, port), handlers)
   }
 
   /** Creates a member at `ip`, on port 7946 unless the options have `bind`. */
   add(ip: string, options: MembershipOptions = {}): Pod {
-    const host = this.simulation.host(this.#withOwnLoop(ip))
+    const host = this.#newProcessAt(ip)
     const [dialled, warnings]: [string[], string[]] = [[], []]
     const sentTo = new Set<string>()
     const bind = host.bind.bind(host)
@@ -109,7 +100,7 @@ export class World extends Cluster {
     }
     const member = new Membership({ bind: `${ip}:7946`, host, ...options })
     member.on('warning', ({ message }) => warnings.push(message))
-    return Object.assign(member, { host, loop: host.machine.loop, dialled, sentTo, warnings })
+    return Object.assign(member, { host, loop: host.loop, dialled, sentTo, warnings })
   }
 
   /** Starts members that have each other under the DNS name `name`, and waits until they know each other. */
@@ -143,24 +134,10 @@ export class World extends Cluster {
     )
   }
 
-  /**
-   * Returns the machine at `ip` as a new process sees it. The simulator has one event loop per machine, so we replace
-   * that loop. The ports, the disk, the clock and the network faults stay shared.
-   */
-  #withOwnLoop(ip: string): Machine {
+  /** Creates the host of a new process, which shares the machine's ports, disk, clock and network faults. */
+  #newProcessAt(ip: string): SimHost {
     const machine = this.machineAt(ip) as Machine
-    const { schedule, traffic } = this.simulation.network
-    const loop = new EventLoop({
-      schedule,
-      random: this.#lagRandom,
-      bufferBytes: BUFFER_BYTES,
-      counters: [traffic.effects, machine.traffic.effects],
-      now: () => machine.clock.now(),
-    })
-
-    // The methods use private fields, which a proxy doesn't have.
-    const replaced = { loop, count: machine.count.bind(machine), takePort: machine.takePort.bind(machine) }
-    return new Proxy(machine, { get: (_, key) => Reflect.get(replaced, key) ?? Reflect.get(machine, key) })
+    return this.simulation.host(machine, machine.createLoop())
   }
 
   /** The simulator has neither loopback nor a firewall that rejects, so we imitate them by changing the target. */

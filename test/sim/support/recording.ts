@@ -28,8 +28,11 @@ export function record({ simulation: { network } }: Cluster): Recording {
     send(socket, packet, ...rest)
   }
   const bind = network.bind.bind(network)
-  network.bind = (machine, address, handlers) => {
-    const transport = bind(machine, address, { ...handlers, stream: (one) => handlers.stream(tap(one, 'listener')) })
+  network.bind = (machine, loop, address, handlers) => {
+    const transport = bind(machine, loop, address, {
+      ...handlers,
+      stream: (one) => handlers.stream(tap(one, 'listener')),
+    })
     const dial = transport.dial.bind(transport)
     transport.dial = (...all) => tap(dial(...all), 'dialler')
     return transport
