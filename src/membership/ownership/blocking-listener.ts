@@ -2,7 +2,8 @@
 //
 // Such a block can get this member suspected, and a suspicion causes further events (unseen-moves.ts). So the listener
 // would cause its own next call without end. We can't see who blocks, so we go by the pattern: events, each followed
-// by a block.
+// by a block. So we can also blame the listener for an overload that follows a few events, and a suspicion during that
+// overload then causes no event.
 
 /** A listener can await something before it blocks. We allow this long for that, and then forget the events. */
 const LISTENER_MS = 30_000
