@@ -57,3 +57,10 @@ export async function startBrowser(t: TestContext): Promise<(url: string) => Pro
     }
   }
 }
+
+/** For polling: returns `undefined` if a link or a reload replaces the page meanwhile, so that the next poll can ask. */
+export function evaluateUnlessNavigating(page: Page, expression: string): Promise<unknown> {
+  return page.evaluate(expression).catch((error) => {
+    if (!error.message.includes('navigated')) throw error
+  })
+}
