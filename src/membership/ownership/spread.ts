@@ -19,3 +19,11 @@ export function spreadOver(tag: string, members: readonly Member[]): Member[] {
   }
   return rounds.flat()
 }
+
+/** Returns a warning if there are members to choose from, but none of them has a value for the tag. */
+export function spreadProblem(tag: string, members: readonly Member[]): string | undefined {
+  if (members.length < 2 || members.some(({ tags }) => tags[tag])) return undefined
+
+  const cause = `none of the ${members.length} possible owners has the tag ${JSON.stringify(tag)}`
+  return `spreadBy has no effect, because ${cause}. Check its name, and set it on each member`
+}
