@@ -14,9 +14,10 @@ export type ClusterKind = (typeof CLUSTERS)[number]
  * - `packet`: in a UDP packet
  * - `stream`: on a TCP connection that another process has opened
  * - `response`: on a TCP connection that the member has opened
+ * - `items`: in a frame, on a connection for messages that the member has accepted
  * - `serf`, `tags`, `payload`: only in the decoder for them
  */
-export const CHANNELS = ['packet', 'stream', 'response', 'serf', 'tags', 'payload'] as const
+export const CHANNELS = ['packet', 'stream', 'response', 'items', 'serf', 'tags', 'payload'] as const
 export type Channel = (typeof CHANNELS)[number]
 
 export interface Input {

@@ -88,7 +88,9 @@ async function runMembers(run: TargetRun): Promise<TargetReport> {
 /** Most inputs for members are UDP packets. */
 function memberChannel(number: number): Channel {
   const place = number % 20
-  return place < 14 ? 'packet' : place < 18 ? 'stream' : 'response'
+  if (place < 13) return 'packet'
+  if (place === 13) return 'items'
+  return place < 18 ? 'stream' : 'response'
 }
 
 /**

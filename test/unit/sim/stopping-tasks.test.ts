@@ -1,0 +1,47 @@
+// `sim.close()` gives aborted tasks time to exit, and still finds leaks (docs/guide/testing.md#timers-and-io).
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { it } from 'node:test'
+import { Cluster } from '../../../src/sim/cluster.ts'
+import type { ServiceClock } from '../../../src/sim/time/service-clock.ts'
+
+/** Starts a member whose task calls `cleanUp` after its abort. */
+async function startWith(cleanUp: (clock: ServiceClock) => unknown): Promise<Cluster> {
+  const cluster = new Cluster({
+    seed: 1,
+    service: ({ membership, clock }) => {
+      membership.whileOwner('job', (signal) => once(signal, 'abort').then(() => cleanUp(clock)))
+    },
+  })
+  await cluster.start(1)
+  await cluster.run(2000)
+  return cluster
+}
+
+it('close waits for a task that needs several calls, and almost 5 seconds', async () => {
+  let calls = 0
+  const cluster = await startWith(async (clock) => {
+    for (; calls < 7; calls++) await clock.sleep(700)
+  })
+  await cluster.close()
+  assert.equal(calls, 7)
+})
+
+it('close rejects if a task needs more than 5 seconds', async () => {
+  const cluster = await startWith((clock) => clock.sleep(5100))
+  await assert.rejects(cluster.close(), /m-1 closed, but leaked: 1 timers/)
+})
+
+it('close rejects if a timer outlasts the task', async () => {
+  const cluster = await startWith((clock) => {
+    clock.after(200, () => {})
+    return clock.sleep(100)
+  })
+  await assert.rejects(cluster.close(), /m-1 closed, but leaked: 1 timers/)
+})
+
+it("close lets no time pass for a task that has no timer, so the test's later actions don't run", async () => {
+  const cluster = await startWith(() => new Promise(() => {}))
+  cluster.at(cluster.now + 1, () => assert.fail('the test has ended'))
+  await cluster.close()
+})
