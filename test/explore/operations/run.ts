@@ -3,6 +3,7 @@ import { Cluster } from '../../../src/sim/cluster.ts'
 import type { Simulation } from '../../../src/sim/simulation.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { OperationChecks } from './checks.ts'
+import { type Handovers, overlapsAndGaps } from './handovers.ts'
 import { PRODUCTION } from './instance.ts'
 import { membersBefore, type Operation, STEPS } from './plans.ts'
 import { Platform } from './platform.ts'
@@ -19,13 +20,14 @@ const QUIET_MS = 9000
 /** Longer than any lapse may last, so that the checks get to name the one that doesn't end. */
 const RECOVERY_MS = 180_000
 
-/** Returns the broken promises, and how many packets and TCP segments were sent during the operation. */
+/** Returns the broken promises, the tasks' handovers, and how many packets and TCP segments the operation sent. */
 export async function runOperation(plan: Operation, transcript: TranscriptDetail = 'off') {
   const cluster = new Cluster({ seed: plan.seed, transcript, options: plan.isProduction ? PRODUCTION : {} })
   const run = new OperationRun(cluster.simulation, plan)
   await withoutTimerSearch(() => run.play().catch(run.fail))
   const { problems, limits } = run.checks
-  return { problems: [...problems.values()], limits: [...limits], sent: run.sent, transcript: cluster.transcript }
+  const { sent, handovers } = run
+  return { problems: [...problems.values()], limits: [...limits], handovers, sent, transcript: cluster.transcript }
 }
 
 /** The simulator's search for real timers is slow. It skips the search if `setTimeout` has been replaced. */
@@ -52,12 +54,18 @@ class OperationRun {
     this.#platform = new Platform(simulation, { isProduction: plan.isProduction, seedCount, ...plan.restart })
     this.#platform.onStart = (instance) => {
       instance.hasBalance = plan.hasBalance === true
+      instance.hasSlowTasks = plan.hasSlowTasks === true
       this.checks.observe(instance)
       if (plan.checksSteps) checkEachStep(simulation, instance, this.#platform.instances, this.fail)
     }
   }
 
   readonly fail = (error: unknown): void => this.checks.fail({ category: 'other broken promises', text: `${error}` })
+
+  get handovers(): Handovers {
+    const runs = this.#platform.instances.flatMap(({ taskRuns }) => taskRuns)
+    return { speed: this.#plan.hasSlowTasks ? 'slow' : 'prompt', ...overlapsAndGaps(runs, this.#simulation.now) }
+  }
 
   async play(): Promise<void> {
     const simulation = this.#simulation

@@ -1,12 +1,17 @@
-// One run of each everyday operation. `npm run explore -- --operations` runs more, and with larger clusters.
+// One run of each everyday operation, and a few with slow tasks. `npm run explore -- --operations` runs more, and with
+// larger clusters.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { operationOf } from '../../explore/operations/plans.ts'
+import { operationWithTaskSpeedOf } from '../../explore/operations/plans.ts'
 import { runOperation } from '../../explore/operations/run.ts'
 
-for (const seed of [7, 8, 9, 10, 11, 12, 13, 14]) {
-  const plan = operationOf(seed)
-  it(`${plan.kind} with ${plan.members} members keeps the promises of the docs`, async () => {
+const PROMPT_SEEDS = [0, 1, 2, 3, 4, 5, 6, 7]
+const SLOW_SEEDS = [9, 11, 14]
+
+for (const seed of [...PROMPT_SEEDS, ...SLOW_SEEDS]) {
+  const plan = operationWithTaskSpeedOf(seed)
+  const tasks = plan.hasSlowTasks ? 'slow tasks' : 'prompt tasks'
+  it(`${plan.kind} with ${plan.members} members and ${tasks} keeps the promises of the docs`, async () => {
     const { problems } = await runOperation(plan)
     const failures = problems.map(({ text }) => text)
     assert.deepEqual(failures, [], `npm run explore -- --operations --seed ${seed} --transcript events`)
