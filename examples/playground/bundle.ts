@@ -9,7 +9,8 @@ const withoutNode: Plugin = {
     onResolve({ filter: /^node:/ }, ({ path }) => ({ path, namespace: 'node' }))
     onLoad({ filter: /./, namespace: 'node' }, () => ({
       contents: `exports.hostname = () => 'browser'; exports.uptime = () => 0
-        exports.AsyncResource = class { runInAsyncScope = (task) => task() }`,
+        exports.AsyncResource = class { runInAsyncScope = (task) => task() }
+        exports.AsyncLocalStorage = class { run = (_store, task) => task(); getStore() {} }`,
     }))
   },
 }

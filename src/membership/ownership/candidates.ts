@@ -26,6 +26,6 @@ export interface CandidateOptions {
 /** The methods of `Ownership` that tasks and checks call. Importing that class would create an import cycle. */
 export interface Candidates {
   possibleOwners(filter: OwnerFilter | undefined, options: CandidateOptions, turn: Turn): readonly Member[]
-  isAnyStopping(filter: OwnerFilter | undefined, turn: Turn): boolean
+  stoppingMembers(filter: OwnerFilter | undefined, turn: Turn): readonly Member[]
   peekTurn(): Turn
 }

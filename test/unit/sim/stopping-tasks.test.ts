@@ -40,6 +40,32 @@ it('close rejects if a timer outlasts the task', async () => {
   await assert.rejects(cluster.close(), /m-1 closed, but leaked: 1 timers/)
 })
 
+it('close waits for a timer that a listener of the signal has set', async () => {
+  const cluster = await startWith(() => {})
+  const { clock } = cluster.host('m-1')
+  const task = (signal: AbortSignal) =>
+    new Promise<void>((exit) => signal.addEventListener('abort', () => clock.wakeAt(clock.now() + 300, exit)))
+  cluster.member('m-1').whileOwner('other', task)
+  await cluster.run(2000)
+  await cluster.close()
+})
+
+for (const leaker of ['the service', 'another task']) {
+  it(`close rejects if ${leaker} leaks a timer that would fire while a task is stopping`, async () => {
+    const cluster = await startWith((clock) => clock.sleep(3000))
+    const { clock } = cluster.host('m-1')
+    const leak = () => clock.wakeAt(clock.now() + 1000, () => {})
+    cluster.member('m-1').whileOwner('other', async (signal) => {
+      await once(signal, 'abort')
+      if (leaker === 'another task') leak()
+    })
+    await cluster.run(2000)
+
+    if (leaker === 'the service') leak()
+    await assert.rejects(cluster.close(), /m-1 closed, but leaked: 2 timers/)
+  })
+}
+
 it("close lets no time pass for a task that has no timer, so the test's later actions don't run", async () => {
   const cluster = await startWith(() => new Promise(() => {}))
   cluster.at(cluster.now + 1, () => assert.fail('the test has ended'))
