@@ -1,5 +1,5 @@
 // A V8 startup snapshot can have rollcall in it, but no member. Processes that start from one snapshot have the same
-// heap, so a member that had drawn random bytes before would give them all the same nonces.
+// heap, so random bytes that were drawn before could give them all the same nonces.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { it } from 'node:test'
@@ -19,11 +19,15 @@ const PROGRAM = `
     console.log(error.message)
   }
 
+  // Fills the pool, as a member would on a V8 that lets it run before the snapshot.
+  const nonce = new Uint8Array(12)
+  nodeHost().entropy(nonce)
+
   startupSnapshot.setDeserializeMainFunction(async () => {
-    const nonce = new Uint8Array(12)
+    const [one, two] = [new Membership(options), new Membership(options)]
+    await one.start()
     nodeHost().entropy(nonce)
 
-    const [one, two] = [new Membership(options), new Membership(options)]
     await one.join([])
     await two.join([one.local.address], { required: true })
     console.log(JSON.stringify({ size: two.size, nonce: nonce.toHex() }))
