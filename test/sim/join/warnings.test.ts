@@ -160,6 +160,14 @@ describe('the advice in a JoinError', () => {
   const assertAdvice = (world: World, pod: Pod, seed: string, advice: RegExp): Promise<void> =>
     assert.rejects(world.finish(pod.join([seed], { required: true })), advice)
 
+  scenario('says that a seed may be busy if it hangs up at its limit of connections', async (world) => {
+    await world.deploy('web', [SEED])
+    const joins = Array.from({ length: 160 }, (_, index) => world.add(`10.0.8.${index + 1}`))
+      .map((pod) => pod.join([SEED], { required: true }))
+      .map((joined) => joined.then(() => new Promise<never>(() => {})))
+    await assert.rejects(world.finish(Promise.race(joins)), /responds over UDP: it may be busy/)
+  })
+
   scenario('blames this process if it has too many open files', async (world) => {
     const pod = world.add(OWN)
     const { bind } = pod.host
