@@ -4,9 +4,6 @@
 // does.
 import { AsyncResource } from 'node:async_hooks'
 
-/** Only for the simulator, which follows the code of a task through its promises. */
-export { AsyncLocalStorage } from 'node:async_hooks'
-
 const contextAtImport = new AsyncResource('rollcall')
 
 /**

@@ -1,6 +1,7 @@
 // The timers of one simulated process that have neither fired nor been cancelled. One that's left when the process has
 // closed is a leak, unless a `whileOwner` task set it and may still be waiting for it. So we note who set each timer.
-import { AsyncLocalStorage } from '../../node/async-context.ts'
+// biome-ignore lint/correctness/noNodejsModules: nothing else can follow a task's code through its promises
+import { AsyncLocalStorage } from 'node:async_hooks'
 
 /** The signal of the task whose code is running, even after an `await`. It stands for that run of the task. */
 const currentTask = new AsyncLocalStorage<AbortSignal>()
