@@ -8,7 +8,7 @@
 // A message meets the limits in this order:
 //
 //   what                        of               limit                     beyond the limit
-//   connections                 all senders      MAX_CONNECTIONS           one is closed, if possible an idle one
+//   connections                 all senders      MAX_CONNECTIONS           one is closed, normally an idle one
 //   messages waiting for a turn one connection   what one read delivers    we stop reading until all had their turn
 //   held bytes                  one connection   MAX_HELD_BYTES            we stop reading the connection
 //   held bytes                  all connections  MAX_TOTAL_HELD_BYTES      new messages get an error response

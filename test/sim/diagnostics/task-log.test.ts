@@ -109,6 +109,15 @@ it('a task that keeps returning is told the wait, and gets the advice', async ()
   await cluster.close()
 })
 
+it("a task that the logger stops at its start isn't called", async () => {
+  const logger = { debug: () => void stop(), info() {}, warn() {}, error() {} }
+  await using cluster = new Cluster({ seed: 1, options: { logger } })
+  await cluster.start(1)
+  const stop = cluster.member('m-1').whileOwner('job', untilAborted)
+  await cluster.run(2000)
+  assert.deepEqual(cluster.member('m-1').stats().runningKeys, [])
+})
+
 it('a long key or error stays on one line, and leaves room for the wait', async () => {
   const { cluster, member, lines } = await startLogged()
   member.whileOwner('\n\u001b'.padEnd(100_000, 'k'), () => Promise.reject(new Error('no store'.padEnd(100_000, '.'))))
