@@ -33,6 +33,23 @@ function tidied(page) {
   return short.replace(/docs\/[\w/-]+\.md/g, '[$&](/$&)')
 }
 
+/** A type like `Promise<ResponseTo<Messages[Name]>>` has no spaces, so a line would break in the middle of a name. */
+function withBreaksInTypes(page) {
+  return page.replaceAll('\\<', '\\<<wbr>')
+}
+
+/** Copies each column's heading to its cells, because style.css shows a table's rows one below the other on a phone. */
+function labelTableCells({ tokens }) {
+  let headings = []
+  let column = 0
+  for (const [index, token] of tokens.entries()) {
+    if (token.type === 'table_open') headings = []
+    if (token.type === 'tr_open') column = 0
+    if (token.type === 'th_open') headings.push(tokens[index + 1].children.map(({ content }) => content).join(''))
+    if (token.type === 'td_open') token.attrSet('data-heading', headings[column++])
+  }
+}
+
 // biome-ignore lint/style/noDefaultExport: VitePress requires it
 export default defineConfig({
   title: 'rollcall',
@@ -47,10 +64,12 @@ export default defineConfig({
   },
   markdown: {
     theme: { light: 'github-light-default', dark: 'github-dark-default' }, // comments have enough contrast
-    config: (md) =>
+    config(md) {
       md.core.ruler.before('normalize', 'api-pages', (state) => {
-        if (state.env.relativePath?.startsWith('api/')) state.src = tidied(state.src)
-      }),
+        if (state.env.relativePath?.startsWith('api/')) state.src = withBreaksInTypes(tidied(state.src))
+      })
+      md.core.ruler.push('table-cells', labelTableCells)
+    },
     // GitHub's anchors, so that one link works in both places.
     anchor: {
       slugify: (text) =>
