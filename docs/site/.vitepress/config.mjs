@@ -50,6 +50,20 @@ function labelTableCells({ tokens }) {
   }
 }
 
+/**
+ * Splits a search into words, and drops those that only make it a question. Otherwise "how" would find every heading
+ * that starts with it. VitePress sends this function to the browser as text, so it can't use anything outside itself.
+ */
+function searchWords(search) {
+  const filler = new Set(
+    `how what why when where which who is are do does can should
+    i my we you it a an the to of in on for with if and or`.split(/\s+/),
+  )
+  const words = search.match(/[\p{L}\p{N}_-]+/gu) ?? []
+  const keywords = words.filter((word) => !filler.has(word.toLowerCase()))
+  return keywords.length > 0 ? keywords : words
+}
+
 // biome-ignore lint/style/noDefaultExport: VitePress requires it
 export default defineConfig({
   title: 'rollcall',
@@ -89,8 +103,12 @@ export default defineConfig({
         miniSearch: {
           // Keeps `member-dead` as one word.
           options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_-]+/u).filter(Boolean) },
-          // The generated API repeats event names in every signature, so it ranks lower.
-          searchOptions: { combineWith: 'AND', fuzzy: 0.1, boostDocument: (id) => (id.includes('/api/') ? 0.3 : 1) },
+          searchOptions: {
+            tokenize: searchWords,
+            fuzzy: 0.1,
+            // The generated API repeats event names in every signature, so it ranks lower.
+            boostDocument: (id) => (id.includes('/api/') ? 0.3 : 1),
+          },
         },
       },
     },
