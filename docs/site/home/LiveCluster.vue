@@ -10,6 +10,8 @@ const NAMES = Object.keys(PLACES)
 const LINKS = NAMES.flatMap((one, at) => NAMES.slice(at + 1).map((other) => [one, other]))
 /** The button for each kind of `crash`. */
 const FAULTS = { killed: 'Kill', unplugged: 'Unplug' }
+/** A second click on a member within this time is part of a double click, and would undo the first. */
+const DOUBLE_CLICK_MS = 500
 
 const states = ref({})
 const events = ref([])
@@ -19,6 +21,7 @@ const isBrowserTooOld = ref(false)
 const faults = reactive({})
 let worker
 let lastId = 0
+let lastClick = { name: '', at: 0 }
 
 onMounted(() => {
   isBrowserTooOld.value = !Map.prototype.getOrInsert
@@ -31,6 +34,20 @@ onMounted(() => {
   }
 })
 onUnmounted(() => worker.terminate())
+
+function onClick({ detail, timeStamp }, name, how) {
+  const isFromKeyboard = detail === 0
+  const isDoubleClick = name === lastClick.name && timeStamp - lastClick.at < DOUBLE_CLICK_MS
+  if (isDoubleClick && !isFromKeyboard) return
+
+  lastClick = { name, at: timeStamp }
+  toggle(name, how)
+}
+
+/** A held Enter key would click the focused button over and over. */
+function ignoreRepeat(event) {
+  if (event.repeat) event.preventDefault()
+}
 
 function toggle(name, how) {
   faults[name] = faults[name] ? undefined : how
@@ -65,7 +82,8 @@ const flight = ({ from, to }) => ({ ...place(to), '--left': place(from).left, '-
             type="button"
             :aria-label="`${faults[name] ? 'Restart' : label} ${name}`"
             :disabled="!states[name]"
-            @click="toggle(name, how)"
+            @click="onClick($event, name, how)"
+            @keydown.enter="ignoreRepeat"
           >
             {{ faults[name] ? 'Restart' : label }}
           </button>
@@ -123,7 +141,7 @@ i { position: absolute; margin: -3px; padding: 3px; border-radius: 50%; backgrou
   display: flex;
   flex-wrap: wrap;
   gap: 6px 4px;
-  width: min(136px, 36%);
+  width: clamp(112px, 36%, 136px);
   padding: 8px;
   border: 1px solid var(--vp-c-border);
   border-radius: 10px;
@@ -138,7 +156,8 @@ i { position: absolute; margin: -3px; padding: 3px; border-radius: 50%; backgrou
 .member:has(.dead) { border-color: var(--vp-c-red-1); }
 .member b, .member span { width: calc(50% - 2px); white-space: nowrap; }
 .member span { font-size: 12px; font-weight: 600; text-align: right; }
-button { flex: auto; height: 32px; border-radius: 6px; background: var(--vp-c-default-soft); font-weight: 500; }
+button { flex: auto; min-width: 44px; height: 44px; touch-action: manipulation; }
+button { border-radius: 6px; background: var(--vp-c-default-soft); font-weight: 500; }
 button:hover { background: var(--vp-c-red-soft); color: var(--vp-c-red-1); }
 .down button { background: var(--vp-c-brand-soft); color: var(--vp-c-brand-1); }
 button:focus-visible { outline: 2px solid var(--vp-c-brand-1); outline-offset: 1px; }
