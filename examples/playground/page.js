@@ -155,7 +155,12 @@ function animate(element, frames, duration) {
 
 /** Copies the link. It's also put in the address bar, in case the browser blocks the clipboard. */
 async function share({ target }) {
-  if (!canLink()) return find('#no-link').showPopover()
+  if (!canLink()) {
+    // The message suggests a reload, which would replay an earlier link if that stayed in the address bar.
+    history.replaceState(null, '', location.pathname + location.search)
+    find('#no-link').showPopover()
+    return
+  }
 
   history.replaceState(null, '', link())
   const copied = navigator.clipboard?.writeText(location.href) ?? Promise.reject()
