@@ -36,7 +36,8 @@ let last = { sentence: '', owners: '' }
 /** The button presses of this run, including those that a replay has yet to play. */
 let presses = []
 
-const recorded = parseLink(location.hash)
+const openedLink = location.hash
+const recorded = parseLink(openedLink)
 
 export const sim = new Cluster({
   seed: recorded.seed || Math.ceil(Math.random() * 1e6),
@@ -118,6 +119,12 @@ const ACTIONS = {
 
 const BUTTONS = ['split', ...NAMES.flatMap((name) => [`kill ${name}`, `busy ${name}`])]
 const replaySteps = recorded.presses.filter(canReplay)
+
+/** Whether the page was opened with a link that it can't replay in full. */
+export function isLinkDamaged() {
+  if (openedLink === '') return false
+  return recorded.seed === 0 || replaySteps.length < recorded.presses.length
+}
 
 /** Presses one of `BUTTONS`, canceling any replay. */
 export function press(button) {

@@ -3,14 +3,19 @@
 /** A link ends in a letter or digit. Anything after that comes from the sentence that the link was pasted into. */
 const TRAILING_PUNCTUATION = /[^a-z\d]+$/i
 
-/** Returns the seed, or 0 if there's none, and the presses. The caller has to check the presses. */
+/** Returns the seed, or 0 if there's no valid one, and the presses. The caller has to check the presses. */
 export function parseLink(fragment) {
   const fields = [...new URLSearchParams(fragment.slice(1))]
   const [seedField, ...pressFields] = fields.map(([key, value]) => [key, value.replace(TRAILING_PUNCTUATION, '')])
   return {
-    seed: seedField?.[1] >>> 0,
+    seed: parseSeed(seedField),
     presses: pressFields.map(([at, button]) => ({ at: Number(at), button })),
   }
+}
+
+function parseSeed([key, value] = []) {
+  const seed = value >>> 0
+  return key === 'seed' && String(seed) === value ? seed : 0
 }
 
 export function formatLink({ seed, presses }) {

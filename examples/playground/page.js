@@ -6,6 +6,7 @@ import {
   cutOff,
   events,
   fastForward,
+  isLinkDamaged,
   link,
   NAMES,
   owners,
@@ -41,6 +42,8 @@ const find = (selector) => document.querySelector(selector)
 const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)')
 const packets = []
 let shownSecond = 0
+
+find('#damaged-link').hidden = !isLinkDamaged()
 
 const cards = NAMES.map((name) => {
   const [left, top] = PLACES[name]
