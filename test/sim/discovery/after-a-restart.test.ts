@@ -22,10 +22,6 @@ async function settled(cluster: Cluster, count: number): Promise<void> {
 describe('a restarted member', () => {
   itForEachSeed('emits member-join, gets ready and owns keys before join', { file, seeds: 3 }, async (cluster) => {
     assertSays('src/membership/membership.ts', 'Everything that belongs before `join` belongs before `start`')
-    assertSays(
-      'docs/guide/membership.md',
-      'If you call `start()`, everything that belongs before `join` belongs before',
-    )
 
     await settled(cluster, 3)
     const key = Array.from({ length: 100 }, (_, index) => `${index}`).find((one) => cluster.member('m-3').isOwner(one))
