@@ -16,7 +16,7 @@ const FIRST = 3811
 const SECOND = 3812
 
 test('stream consumers commit each message once, and in order', { timeout: 600_000 }, async (t) => {
-  const cwd = await examplesPlace()
+  const cwd = await examplesPlace('ioredis')
   const { redis, folder } = await startRedis(t)
   const firstLink = await startLink(t, folder, FIRST)
   await startLink(t, folder, SECOND)
