@@ -168,7 +168,7 @@ describe('keys of a running cluster', () => {
     assert.deepEqual([...keys], [[formatKey(NEW), 4]])
   })
 
-  it('a single member responds to itself; after close() the calls reject', async () => {
+  it('a single member responds to itself; after destroy() the calls reject', async () => {
     await forEachSeed(
       { file: import.meta.url, test: 'a single member' },
       1,

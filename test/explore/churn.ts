@@ -1,7 +1,7 @@
 // Keeps changing a cluster of 30 members over real sockets: members join, are killed, return at other ports, leave and
 // change their tags. After the last change, all views must agree within 10 s, and the heap must have stopped growing.
 //
-//   node test/soak/churn.ts [--minutes 15] [--seed 1]
+//   node test/explore/churn.ts [--minutes 15] [--seed 1]
 import { parseArgs } from 'node:util'
 import { Random } from '../../src/base/random.ts'
 import { Membership } from '../../src/index.ts'
