@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { builtPeers, goMissing } from '../test/interop/support/build.ts'
-import { lacksNamespaces, Network, type Place } from '../test/interop/support/netns.ts'
+import { lacksNamespaces, Network, type Place } from '../test/support/netns.ts'
 import { countTraffic, readCounts } from './steady/counters.ts'
 
 /** Time for the gossip about the joins to end, and then for that of each rate's last events. */

@@ -17,7 +17,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { builtPeers, goMissing } from '../test/interop/support/build.ts'
-import { lacksNamespaces, Network, type Place } from '../test/interop/support/netns.ts'
+import { lacksNamespaces, Network, type Place } from '../test/support/netns.ts'
 import { BATCH, Cluster, type Kind } from './steady/cluster.ts'
 import { countTraffic, readCounts, readCpuMs } from './steady/counters.ts'
 

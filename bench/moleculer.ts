@@ -11,8 +11,8 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { PIN_OPTIONS } from '../test/install/pinned.ts'
-import { PACKAGE, ROOT, temporaryFolder } from '../test/package/built.ts'
+import { PACKAGE, ROOT, temporaryFolder } from '../test/support/built.ts'
+import { PIN_OPTIONS } from '../test/support/pinned.ts'
 
 const WORKERS = 3
 const CALLS_PER_SECOND = 100

@@ -2,7 +2,7 @@
 // and wake-ups from /proc. Works in the same way for all kinds of members.
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import type { Place } from '../../test/interop/support/netns.ts'
+import type { Place } from '../../test/support/netns.ts'
 
 /** The sums over all members since the start of the cluster. */
 export interface Counts {

@@ -4,7 +4,7 @@ import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { before, describe, it } from 'node:test'
 import { setTimeout as wait } from 'node:timers/promises'
-import { lacksNamespaces } from '../interop/support/netns.ts'
+import { lacksNamespaces } from '../support/netns.ts'
 import { assertNeverAlone, Lan, type LanProcess, SECRET_KEY, saveProgram, untilOneCluster } from './lan.ts'
 import { examplesPlace } from './support.ts'
 

@@ -7,7 +7,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
-import { ROOT } from '../package/built.ts'
+import { ROOT } from '../support/built.ts'
 import { examplesPlace } from './support.ts'
 
 test('the first program prints what the README shows', { timeout: 300_000 }, async (t) => {

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
-import { temporaryFolder } from '../package/built.ts'
-import { Instances, textAt, until } from './instances.ts'
+import { temporaryFolder } from '../support/built.ts'
+import { Instances, textAt, until } from '../support/instances.ts'
 import { examplesPlace } from './support.ts'
 
 const FIRST = 3811

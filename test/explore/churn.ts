@@ -5,7 +5,7 @@
 import { parseArgs } from 'node:util'
 import { Random } from '../../src/base/random.ts'
 import { Membership } from '../../src/index.ts'
-import { measureHeap, mebibytes } from '../fuzz/heap.ts'
+import { measureHeap, mebibytes } from '../support/heap.ts'
 
 const NAMES = Array.from({ length: 40 }, (_, index) => `m-${index + 1}`)
 const RUNNING = 30

@@ -46,7 +46,9 @@ async function runInTurn(parts: readonly Part[]): Promise<void> {
     if (!hasPassed) failed.push(part.name)
 
     const minutes = ((performance.now() - startedAt) / 60_000).toFixed(1)
-    console.log(`[${part.name}] ${hasPassed ? 'passed' : 'FAILED'} after ${minutes} of at most ${part.limitMinutes} minutes`)
+    console.log(
+      `[${part.name}] ${hasPassed ? 'passed' : 'FAILED'} after ${minutes} of at most ${part.limitMinutes} minutes`,
+    )
   }
 }
 

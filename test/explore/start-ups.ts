@@ -14,7 +14,7 @@
 import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
 import type { TranscriptDetail } from '../../src/sim/transcript.ts'
 import { formatIp } from '../../src/wire/address.ts'
-import { type Pod, World } from '../sim/join/support.ts'
+import { type Pod, World } from '../support/sim/world.ts'
 import type { Block, Newcomer, StartUp } from './start-up-plans.ts'
 
 const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)]

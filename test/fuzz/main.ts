@@ -6,8 +6,8 @@
 //   npm run fuzz -- --replay 'packet plain 0800ff'   runs given inputs in the decoders and in a member of each kind
 //   npm run fuzz -- --collect [--target payload]     writes one small input for each outcome to the corpus
 import { parseArgs } from 'node:util'
+import { measureHeap, mebibytes } from '../support/heap.ts'
 import { collect } from './collect.ts'
-import { measureHeap, mebibytes } from './heap.ts'
 import { parseInputs } from './input.ts'
 import { type LiveOutcome, runLive } from './live.ts'
 import { replay, runTarget, TARGETS, type TargetName, type TargetReport } from './targets.ts'

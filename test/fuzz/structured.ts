@@ -1,7 +1,7 @@
 // Generates payloads of user events and queries: the results of `packPayload` for unusual values, and malformed
 // MessagePack. All random numbers come from the `Random` of the caller.
 import type { Random } from '../../src/base/random.ts'
-import { packPayload } from '../unit/membership/payload-values.ts'
+import { packPayload } from '../support/unit/payload-values.ts'
 import { joined, mutated, pick, randomBytes } from './mutate.ts'
 
 const TEXTS = [

@@ -9,7 +9,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
-import { PACKAGE, ROOT, run } from '../package/built.ts'
+import { PACKAGE, ROOT, run } from '../support/built.ts'
 
 const VALID_NAME = /^(@[a-z\d][a-z\d._-]*\/)?[a-z\d][a-z\d._-]*$/
 /** These two are npm's rules for a new package. */

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { lacksNamespaces, Network, type Place } from '../support/netns.ts'
 import { interopTest } from './support/cluster.ts'
-import { lacksNamespaces, Network, type Place } from './support/netns.ts'
 
 /**
  * The members are bound to `0.0.0.0`. As in Docker Swarm, each machine has a second network, which leads to the default

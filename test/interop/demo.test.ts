@@ -1,7 +1,7 @@
 // Runs `npm run demo` with a real agent as its fourth member. The agent's member list must agree with rollcall's, and
 // the agent must exit with the demo, even if the demo is killed.
 import assert from 'node:assert/strict'
-import { allEnded, memberPids, runDemo } from '../slow/real/support/demo-run.ts'
+import { allEnded, memberPids, runDemo } from '../support/demo-run.ts'
 import { interopTest } from './support/cluster.ts'
 
 interopTest('the demo works with a Serf agent', async () => {

@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { lacksNamespaces, Network, type Place } from '../support/netns.ts'
 import { type Cluster, interopTest } from './support/cluster.ts'
 import type { DrivenMember } from './support/members.ts'
-import { lacksNamespaces, Network, type Place } from './support/netns.ts'
 
 const endsAndJoins = ({ history }: DrivenMember, about: string): string[] =>
   history.flatMap(({ type, name }) => (name === about && /join|dead|left/.test(type) ? [type] : []))

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PACKAGE, ROOT, TARBALL } from '../package/built.ts'
+import { PACKAGE, ROOT, TARBALL } from '../support/built.ts'
 import { select } from './scenarios/index.ts'
 import { documented, instructions } from './support/documented.ts'
 

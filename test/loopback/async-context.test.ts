@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { it } from 'node:test'
 import { type Logger, Membership } from '../../src/index.ts'
-import { Inbox, LIMIT } from './support.ts'
+import { Inbox, LIMIT } from '../support/loopback.ts'
 
 const tenant = new AsyncLocalStorage<string>()
 

@@ -5,7 +5,7 @@ import { it } from 'node:test'
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { Membership } from '../../src/index.ts'
 import { highestScores } from '../../src/membership/ownership/key-owner.ts'
-import { LIMIT } from './support.ts'
+import { LIMIT } from '../support/loopback.ts'
 
 it(
   'after a block that began in an immediate, only a job that no peer can have run is still owned',

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { build } from 'esbuild'
-import { ROOT, run, temporaryFolder } from '../package/built.ts'
-import { LIMIT } from './support.ts'
+import { ROOT, run, temporaryFolder } from '../support/built.ts'
+import { LIMIT } from '../support/loopback.ts'
 
 const PROGRAM = `
   import { startupSnapshot } from 'node:v8'

@@ -3,7 +3,7 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from '@typescript/typescript6'
-import { ROOT } from './built.ts'
+import { ROOT } from '../support/built.ts'
 
 export const STORED_TYPES: string = join(ROOT, 'test/package/public-types.txt')
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ROOT } from './built.ts'
+import { ROOT } from '../support/built.ts'
 
 const SIGNAL_HANDLER = /process\.(on|once)\((\w+|['"]SIG)/
 const CLOSED_LISTENER = /\.(on|once)\(['"]closed['"]/

@@ -1,5 +1,5 @@
 // The code blocks of docs/deployment that the scenarios run.
-import { codeIn } from '../../package/documented.ts'
+import { codeIn } from '../../support/documented.ts'
 
 export const documented = {
   service: codeIn('deployment/production.md'),

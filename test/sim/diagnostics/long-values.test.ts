@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { MembershipOptions } from '../../../src/index.ts'
-import { LABEL, podIp, podName, podTags, SERVICE_NAME } from '../../production-values.ts'
-import { type Pod, scenario, type World } from '../join/support.ts'
+import { LABEL, podIp, podName, podTags, SERVICE_NAME } from '../../support/production-values.ts'
+import { type Pod, scenario, type World } from '../../support/sim/world.ts'
 
 const [KEY, OTHER_KEY] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)]
 const SEEDS = [1, 2, 3, 4]

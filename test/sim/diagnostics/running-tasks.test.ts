@@ -1,6 +1,6 @@
 // The stats and gauges for `whileOwner` tasks (docs/deployment/observability.md).
 import assert from 'node:assert/strict'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 itForEachSeed(
   'a task counts from its start until it has exited',

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { it } from 'node:test'
 import type { Logger } from '../../../src/index.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
-import { withMessage } from '../support/errors.ts'
+import { withMessage } from '../../support/sim/errors.ts'
 
 const untilAborted = (signal: AbortSignal) => once(signal, 'abort')
 

@@ -6,8 +6,8 @@ import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { EVENT_NAMES } from '../../../src/membership/events/events.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
-import { withMessage } from '../support/errors.ts'
-import { seeds } from '../support/seeds.ts'
+import { withMessage } from '../../support/sim/errors.ts'
+import { seeds } from '../../support/sim/seeds.ts'
 
 /** The docs say that listeners share the values of these fields. */
 const SHARED_FIELDS = ['payload', 'bytes', 'error']

@@ -8,9 +8,9 @@ import { transformSync } from 'esbuild'
 import type { Member, MemberState, Membership } from '../../../src/index.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { statesAfter, TRANSITIONS } from '../../checkers/transitions.ts'
-import { codeIn } from '../../package/documented.ts'
-import { Attacker, addressOf } from '../support/attacker.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { codeIn } from '../../support/documented.ts'
+import { Attacker, addressOf } from '../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 3 }
 const reapingSetup = { ...setup, options: { reapAfterMs: 60_000 } }

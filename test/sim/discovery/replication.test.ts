@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { transformSync } from 'esbuild'
 import type { Membership } from '../../../src/index.ts'
 import { Cluster, type ServiceSetup } from '../../../src/sim/cluster.ts'
-import { codeIn } from '../../package/documented.ts'
+import { codeIn } from '../../support/documented.ts'
 
 interface ReplicatedSet {
   readonly items: Set<string>

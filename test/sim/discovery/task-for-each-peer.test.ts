@@ -5,8 +5,8 @@ import { describe } from 'node:test'
 import { transformSync } from 'esbuild'
 import type { Member, MemberFilter, Membership } from '../../../src/index.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { codeIn } from '../../package/documented.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { codeIn } from '../../support/documented.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 type Task = (peer: Member, signal: AbortSignal) => Promise<unknown>
 

@@ -11,7 +11,7 @@ import { Keyring } from '../../../src/wire/layers/keyring.ts'
 import type { WireSecurity } from '../../../src/wire/packet.ts'
 import { StreamReader } from '../../../src/wire/stream.ts'
 import type { StreamMessage } from '../../../src/wire/types.ts'
-import { largeState, streamBytes } from '../../unit/driver/support.ts'
+import { largeState, streamBytes } from '../../support/unit/driver.ts'
 
 const KEY = new Uint8Array(32).fill(7)
 const COUNT = 4196

@@ -14,7 +14,7 @@ import { encodeSwimMessage } from '../../../src/wire/messages/swim-messages.ts'
 import { encodeTags } from '../../../src/wire/messages/tags.ts'
 import { decodePacket, encodePacket, type WireSecurity } from '../../../src/wire/packet.ts'
 import { type Alive, type SerfMessage, SwimType } from '../../../src/wire/types.ts'
-import { layersOf } from '../../layers.ts'
+import { layersOf } from '../../support/layers.ts'
 
 const KEY = new Uint8Array(32).fill(7)
 const VSN = Uint8Array.of(1, 5, 2, 2, 5, 5)

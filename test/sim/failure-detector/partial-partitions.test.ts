@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { HistoryEntry } from '../../../src/swim/members/history.ts'
 import { partialPartitionOf } from '../../explore/links/plans.ts'
 import { runPartialPartition } from '../../explore/links/run.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const SETUP = { file: import.meta.url, seeds: 1, checked: 0 }
 const A = ['a1', 'a2']

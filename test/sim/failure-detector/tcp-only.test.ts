@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
-import { everywhere } from '../support/states.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { everywhere } from '../../support/sim/states.ts'
 
 const MEMBERS = 12
 /** The periodic push/pulls are 30 seconds apart. */

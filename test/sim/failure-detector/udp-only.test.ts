@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import type { Rule, Transmission } from '../../../src/sim/links/links.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const WITHIN_MS = 150_000
 

@@ -2,8 +2,8 @@
 // simulator doesn't reset a connection that has unread data, so those cases are in loopback/unread-data.test.ts.
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
-import { NO_PUSH_PULLS, openConnections, startInTurn } from '../support/connections.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { NO_PUSH_PULLS, openConnections, startInTurn } from '../../support/sim/connections.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const SETUP = { file: import.meta.url, seeds: 1, checked: 0, options: NO_PUSH_PULLS }
 

@@ -1,8 +1,8 @@
 // When a member broadcasts a join intent, which is Serf's message for "I have joined".
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { seeds } from '../support/seeds.ts'
-import { ips, type Pod, World } from './support.ts'
+import { seeds } from '../../support/sim/seeds.ts'
+import { ips, type Pod, World } from '../../support/sim/world.ts'
 
 const OWN = '10.0.9.1'
 

@@ -1,7 +1,7 @@
 // After a seed has answered, `join` waits until the cluster lists the member (D-78).
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
-import { type Pod, QUIET, scenario, type World } from './support.ts'
+import { type Pod, QUIET, scenario, type World } from '../../support/sim/world.ts'
 
 const SEED = '10.0.0.1'
 const OLD = '10.0.0.2'

@@ -2,7 +2,7 @@
 // (docs/deployment/finding-seeds.md).
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { ips, type Pod, World } from './support.ts'
+import { ips, type Pod, World } from '../../support/sim/world.ts'
 
 const CHECK_INTERVAL_MS = 10_000
 

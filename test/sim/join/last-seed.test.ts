@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { describe, mock } from 'node:test'
 import type { Seeds } from '../../../src/index.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
-import { ips, type Pod, scenario, type World } from './support.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { ips, type Pod, scenario, type World } from '../../support/sim/world.ts'
 
 describe('after the last seed has stopped', () => {
   const addresses = ips(1, 5)

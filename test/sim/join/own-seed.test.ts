@@ -7,8 +7,8 @@ import type { MembershipOptions } from '../../../src/membership/options.ts'
 import type { Cluster } from '../../../src/sim/cluster.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
 import { withProcessId } from '../../../src/wire/messages/tags.ts'
-import { Attacker, ackPings, addressOf } from '../support/attacker.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { Attacker, ackPings, addressOf } from '../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const OWN_SEED = '10.9.9.9'
 const SEEDS = [OWN_SEED, '10.0.0.1']

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { neverLaterThanMs } from '../support/bounds.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { neverLaterThanMs } from '../../support/sim/bounds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const INTERVAL_MS = 30_000
 /**
@@ -62,12 +62,21 @@ describe('a partitioned cluster of six', () => {
   }
 
   // Without seeds to check again, only reconnecting can merge the halves.
-  itForEachSeed('is one cluster again after an hour', { file: import.meta.url, seeds: 1, checked: 0 }, async (cluster) => {
-    await cluster.start(6)
-    await cluster.settle()
-    for (const name of cluster.names) await cluster.finish(cluster.member(name).join([]))
-    await partitionAndHeal(cluster, [cluster.names.slice(0, 3), cluster.names.slice(3)], 3_600_000, INTERVAL_MS + AGREE_MS)
-  })
+  itForEachSeed(
+    'is one cluster again after an hour',
+    { file: import.meta.url, seeds: 1, checked: 0 },
+    async (cluster) => {
+      await cluster.start(6)
+      await cluster.settle()
+      for (const name of cluster.names) await cluster.finish(cluster.member(name).join([]))
+      await partitionAndHeal(
+        cluster,
+        [cluster.names.slice(0, 3), cluster.names.slice(3)],
+        3_600_000,
+        INTERVAL_MS + AGREE_MS,
+      )
+    },
+  )
 
   itForEachSeed(
     'is one cluster again without its seed, which is dead',

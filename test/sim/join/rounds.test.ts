@@ -1,7 +1,7 @@
 // A cluster keeps checking its seeds, and contacts the addresses at which no member is present.
 import assert from 'node:assert/strict'
 import { describe, it, mock } from 'node:test'
-import { ips, type Pod, QUIET, scenario, World } from './support.ts'
+import { ips, type Pod, QUIET, scenario, World } from '../../support/sim/world.ts'
 
 const count = (pods: readonly Pod[], ip: string): number =>
   pods.flatMap(({ dialled }) => dialled).filter((key) => key.startsWith(ip)).length

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { MembershipOptions } from '../../../src/index.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
-import { ips, type Pod, scenario, type World } from './support.ts'
+import { ips, type Pod, scenario, type World } from '../../support/sim/world.ts'
 
 const [A, B, C] = ips(0, 3) as [string, string, string]
 const BIND = '0.0.0.0:7946-7961'

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { JoinError, type MembershipOptions, type Seeds } from '../../../src/index.ts'
 import { parseIp } from '../../../src/wire/address.ts'
-import { seeds } from '../support/seeds.ts'
-import { ips, type Pod, QUIET, World } from './support.ts'
+import { seeds } from '../../support/sim/seeds.ts'
+import { ips, type Pod, QUIET, World } from '../../support/sim/world.ts'
 
 const [A, B, C] = ips(0, 3) as [string, string, string]
 const INSIDE_NAT = '172.17.0.2'

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
-import { scenario } from './support.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { scenario } from '../../support/sim/world.ts'
 
 const setup = { file: import.meta.url, seeds: 3, checked: 0 }
 

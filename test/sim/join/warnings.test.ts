@@ -1,7 +1,7 @@
 // What a member tells its operator about a join: the log line, the `join-failed` warnings, and their advice.
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
-import { type Pod, scenario, type World } from './support.ts'
+import { type Pod, scenario, type World } from '../../support/sim/world.ts'
 
 const OWN = '10.0.9.1'
 const SEED = '10.0.0.1'

@@ -1,9 +1,9 @@
 // `forceLeave()`, with and without `prune` (serf-behaviour §24).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { allKnowWithinMs } from '../support/bounds.ts'
-import { forEachSeed, itForEachSeed } from '../support/seeds.ts'
-import { everywhere, untilDead } from '../support/states.ts'
+import { allKnowWithinMs } from '../../support/sim/bounds.ts'
+import { forEachSeed, itForEachSeed } from '../../support/sim/seeds.ts'
+import { everywhere, untilDead } from '../../support/sim/states.ts'
 
 /** The time that a member has to refute: `BROADCAST_TIMEOUT_MS` and `leavePropagateDelayMs` together. */
 const REFUTE_MS = 6_000

@@ -1,7 +1,7 @@
 // A member that has left says so on its connections, where TCP repeats it (docs/internals/wire-protocol.md §12.2).
 import assert from 'node:assert/strict'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 3 }
 

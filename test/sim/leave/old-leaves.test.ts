@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../support/attacker.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { Attacker, addressOf } from '../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const options = { secretKey: new Uint8Array(32).fill(1) }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Stream } from '../../../src/driver/host.ts'
 import { type Address, parseAddress } from '../../../src/wire/address.ts'
-import { type Pod, scenario, type World } from '../join/support.ts'
+import { type Pod, scenario, type World } from '../../support/sim/world.ts'
 
 const SENDER = '10.0.0.1'
 const RECIPIENT = '10.0.0.2'

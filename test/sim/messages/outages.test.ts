@@ -1,6 +1,6 @@
 // Connections for messages after a network outage.
 import assert from 'node:assert/strict'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 itForEachSeed(
   "the check of a dead peer's machine ends with its connection, or the peer would warn about it",

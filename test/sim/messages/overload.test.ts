@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import { Address } from '../../../src/wire/address.ts'
 import { runOverload } from '../../explore/overload/run.ts'
-import { seeds } from '../support/seeds.ts'
+import { seeds } from '../../support/sim/seeds.ts'
 
 const [seed = 1] = seeds(1)
 

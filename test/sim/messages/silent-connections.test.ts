@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster, ServiceSetup } from '../../../src/sim/cluster.ts'
 import type { Rule } from '../../../src/sim/links/links.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const SETUP = { file: import.meta.url, seeds: 1, checked: 0, service: handleNotes }
 const LARGE = new Uint8Array(4000)

@@ -5,10 +5,10 @@ import { describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
 import { Address } from '../../../src/wire/address.ts'
 import { encodeTags } from '../../../src/wire/messages/tags.ts'
-import { decodePacket, encodePacket, type PacketMessage } from '../../wire.ts'
-import { VERSIONS } from '../support/attack-packets.ts'
-import { addressOf } from '../support/attacker.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { VERSIONS } from '../../support/sim/attack-packets.ts'
+import { addressOf } from '../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { decodePacket, encodePacket, type PacketMessage } from '../../support/wire.ts'
 
 const withQuorumOf = (expectedMembers: number) => ({
   file: import.meta.url,

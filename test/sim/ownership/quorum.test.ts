@@ -5,9 +5,9 @@ import { serfOf } from '../../../src/membership/membership.ts'
 import { Cluster, type SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { partitionOf } from '../../explore/quorum/plans.ts'
 import { runPartition } from '../../explore/quorum/run.ts'
-import { decodePacket, type Ping } from '../../wire.ts'
-import { record } from '../support/recording.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { record } from '../../support/sim/recording.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { decodePacket, type Ping } from '../../support/wire.ts'
 
 describe('a minority with expectedMembers', () => {
   // Without the check, each of these trials fails.

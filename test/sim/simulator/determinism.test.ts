@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
+import { firstDifference } from '../../support/sim/first-difference.ts'
 import { type Everything, everything } from '../support/everything.ts'
-import { firstDifference } from '../support/first-difference.ts'
 import { currentTranscripts, storedTranscripts } from '../support/transcripts.ts'
 
 describe('a run with all kinds of faults', () => {

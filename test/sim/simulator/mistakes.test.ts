@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { describe, it } from 'node:test'
 import { type Membership, OptionsError, StorageError, TimeoutError } from '../../../src/index.ts'
 import { Cluster, type ClusterOptions, type ServiceSetup, SimulationError } from '../../../src/sim/index.ts'
-import { seeds } from '../support/seeds.ts'
+import { seeds } from '../../support/sim/seeds.ts'
 
 const [seed = 1] = seeds(1)
 

@@ -1,7 +1,7 @@
 // `settle()` returns only when the listeners have had their pending `owners-changed` (docs/guide/testing.md).
 import assert from 'node:assert/strict'
 import type { Cluster, ServiceSetup } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, index) => `key-${index}`)
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Membership } from '../../../src/membership/membership.ts'
 import { Simulation } from '../../../src/sim/simulation.ts'
-import { type Pod, World } from '../join/support.ts'
+import { type Pod, World } from '../../support/sim/world.ts'
 
 const BIND = '[::]:7946-7949'
 

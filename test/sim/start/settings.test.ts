@@ -6,7 +6,7 @@ import { inspect } from 'node:util'
 import { JoinError, Membership, type MembershipOptions } from '../../../src/index.ts'
 import { seedFailure } from '../../../src/membership/join/results.ts'
 import { OPTIONS, resolveOptions } from '../../../src/membership/options.ts'
-import { ips, scenario } from '../join/support.ts'
+import { ips, scenario } from '../../support/sim/world.ts'
 
 const KEY = Buffer.alloc(32, 0xfb).toString('base64')
 const OTHER_KEY = Buffer.alloc(16, 2).toString('base64')

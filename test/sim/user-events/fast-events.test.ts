@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../src/sim/cluster.ts'
-import { decodePacket, decodeSerfMessage } from '../../wire.ts'
-import { record } from '../support/recording.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { record } from '../../support/sim/recording.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
+import { decodePacket, decodeSerfMessage } from '../../support/wire.ts'
 
 const setup = { file: import.meta.url, seeds: 2, checked: 0, transcript: 'off' } as const
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import { MAX_TIMES } from '../../../src/serf/lamport/recent-times.ts'
 import type { Cluster, CrashOptions } from '../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../support/seeds.ts'
+import { itForEachSeed } from '../../support/sim/seeds.ts'
 
 const setup = { file: import.meta.url, seeds: 2 }
 const withSnapshots = { ...setup, options: { snapshotPath: 'snapshot' } }

@@ -2,7 +2,7 @@
 // runs it with a real agent.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { allEnded, memberPids, runDemo } from './support/demo-run.ts'
+import { allEnded, memberPids, runDemo } from '../../support/demo-run.ts'
 
 const LIMIT = { timeout: 120_000 }
 const DURATION = String.raw`after \d+(?:\.\d)? m?s`

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster, type ServiceSetup } from '../../../src/sim/index.ts'
-import { seeds } from '../../sim/support/seeds.ts'
+import { seeds } from '../../support/sim/seeds.ts'
 
 const [seed = 1] = seeds(1)
 /** A loop gives up after this many sends, so that a test fails instead of hanging. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import * as opentelemetry from '@opentelemetry/api'
 import type { SimMemberOptions } from '../../../src/sim/cluster.ts'
-import { forEachSeed } from '../../sim/support/seeds.ts'
+import { forEachSeed } from '../../support/sim/seeds.ts'
 import { clusterOptions, DAY_MS, Run, type Variant } from './support/options-run.ts'
 
 const KEY_16 = new Uint8Array(16).fill(1)

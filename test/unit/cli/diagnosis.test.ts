@@ -4,7 +4,7 @@ import type { ListedMember } from '../../../src/cli/client.ts'
 import { type Contacted, problemsOf } from '../../../src/cli/diagnosis.ts'
 import { textOf } from '../../../src/cli/print.ts'
 import { Address, parseIp } from '../../../src/wire/address.ts'
-import { podIp, podName, podTags } from '../../production-values.ts'
+import { podIp, podName, podTags } from '../../support/production-values.ts'
 
 /** A member that has acked a ping, and lists `known` as alive. */
 function contacted(one: ListedMember, known: readonly ListedMember[]): Contacted {

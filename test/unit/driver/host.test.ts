@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { within } from '../../../src/driver/host.ts'
-import { FakeHost } from './support.ts'
+import { FakeHost } from '../../support/unit/driver.ts'
 
 const tooLate = (): never => {
   throw new Error('too late')

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { NO_BYTES, utf8 } from '../../../src/base/bytes.ts'
 import { nodeCipher } from '../../../src/node/cipher.ts'
-import { fromHex } from '../wire/vectors.ts'
+import { fromHex } from '../../support/unit/vectors.ts'
 
 const NONCE = new Uint8Array(12)
 

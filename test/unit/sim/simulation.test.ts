@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { TimeoutError } from '../../../src/base/errors.ts'
 import { Simulation, SimulationError } from '../../../src/sim/simulation.ts'
-import { firstDifference } from '../../sim/support/first-difference.ts'
+import { firstDifference } from '../../support/sim/first-difference.ts'
 import { listen } from './listener.ts'
 
 describe('sim/simulation', () => {

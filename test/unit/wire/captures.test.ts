@@ -4,9 +4,18 @@ import { encodeQueryFilter } from '../../../src/wire/messages/query-filter.ts'
 import { decodeSerfMessage } from '../../../src/wire/messages/serf-messages.ts'
 import { decodePacket } from '../../../src/wire/packet.ts'
 import { StreamReader } from '../../../src/wire/stream.ts'
-import { layersOf } from '../../layers.ts'
-import type { Fields } from './vectors.ts'
-import { filterOf, fromHex, memberOf, securityOf, serfMessageOf, swimMessageOf, Tally, vectorsOf } from './vectors.ts'
+import { layersOf } from '../../support/layers.ts'
+import type { Fields } from '../../support/unit/vectors.ts'
+import {
+  filterOf,
+  fromHex,
+  memberOf,
+  securityOf,
+  serfMessageOf,
+  swimMessageOf,
+  Tally,
+  vectorsOf,
+} from '../../support/unit/vectors.ts'
 
 /** The name of a layer in the captures. */
 /** Compares the Serf message in a user message. The captures have a relay's inner message in decoded form. */

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { afterEach, describe, it } from 'node:test'
 import { TransportError } from '../../../../src/base/errors.ts'
-import { at, bind, closeAll, handlers, LIMIT, openResources, turns, WITH_IPV6 } from '../../support.ts'
+import { at, bind, closeAll, handlers, LIMIT, openResources, turns, WITH_IPV6 } from '../../../support/loopback.ts'
 
 afterEach(closeAll, LIMIT)
 

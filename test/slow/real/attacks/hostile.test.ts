@@ -22,7 +22,7 @@ import {
 import { encodePacket, type WireSecurity } from '../../../../src/wire/packet.ts'
 import { encodeStream, StreamReader } from '../../../../src/wire/stream.ts'
 import { randomBytes } from '../../../fuzz/mutate.ts'
-import { packPayload } from '../../../unit/membership/payload-values.ts'
+import { packPayload } from '../../../support/unit/payload-values.ts'
 import { AttackedMember, inParallel, VICTIM } from '../support/hostile.ts'
 
 const TIMEOUT = { timeout: 60_000 } as const

@@ -7,7 +7,7 @@ import { messageOf } from '../../../../src/base/errors.ts'
 import { Membership } from '../../../../src/membership/membership.ts'
 import { listenTcp } from '../../../../src/node/transport/tcp.ts'
 import { bindUdp } from '../../../../src/node/transport/udp.ts'
-import { at, freeAddress } from '../../../loopback/support.ts'
+import { at, freeAddress } from '../../../support/loopback.ts'
 
 type Closable = { close(): Promise<unknown> }
 

@@ -5,7 +5,7 @@
 import { Membership } from '../../../../src/index.ts'
 import { replaceFile } from '../../../../src/node/files.ts'
 import { nodeHost } from '../../../../src/node/host.ts'
-import { PATIENT_STREAMS } from '../../../loopback/support.ts'
+import { PATIENT_STREAMS } from '../../../support/loopback.ts'
 
 /** What the process reports. */
 export type SnapshotReport =

@@ -11,7 +11,7 @@ import { targetOf } from '../../../fuzz/live.ts'
 import type { LiveReport } from '../../../fuzz/live-member.ts'
 import { LiveMember } from '../../../fuzz/live-process.ts'
 import { PING_TIMEOUT_MS, Pinger, type PingResults, pingPacket, roundTrip } from '../../../fuzz/pinger.ts'
-import { PATIENT_STREAMS } from '../../../loopback/support.ts'
+import { PATIENT_STREAMS } from '../../../support/loopback.ts'
 
 export const VICTIM = 'victim'
 const PEERS = ['peer-1', 'peer-2'] as const

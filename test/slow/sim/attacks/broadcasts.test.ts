@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { Attacker, ackPings, addressOf } from '../../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 /** Gossip reaches each member, although some of it goes to the attacker. No push/pull repeats it. */
 const options = { internal: { retransmitMult: 20, pushPullIntervalMs: 0 } }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { NONCE_BYTES } from '../../../../src/wire/layers/encrypt.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { type Recording, record } from '../../../sim/support/recording.ts'
-import { decodePacket, streamReader } from '../../../wire.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
+import { type Recording, record } from '../../../support/sim/recording.ts'
+import { decodePacket, streamReader } from '../../../support/wire.ts'
 
 const secretKey = new Uint8Array(32).fill(1)
 const keyring = [secretKey]

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { SerfMember } from '../../../../src/wire/types.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { decodeSerfMessage, encodeSerfMessage } from '../../../wire.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
+import { decodeSerfMessage, encodeSerfMessage } from '../../../support/wire.ts'
 
 for (const honest of ['that are added to the honest ones', 'while the honest ones are prevented']) {
   test(`D-46: forged votes ${honest} do not make a member close`, async () => {

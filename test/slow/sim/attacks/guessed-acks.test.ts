@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
-import type { PacketMessage } from '../../../wire.ts'
+import { Attacker, ackPings, addressOf } from '../../../support/sim/attacker.ts'
+import type { PacketMessage } from '../../../support/wire.ts'
 
 const GUESSES = 40
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 /** One packet can contain this many alive messages. */
 const PER_PACKET = 22

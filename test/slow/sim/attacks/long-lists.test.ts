@@ -7,9 +7,9 @@ import { Membership } from '../../../../src/membership/membership.ts'
 import { SerfMembers, type SerfRecord } from '../../../../src/serf/members.ts'
 import type { MemberRecord } from '../../../../src/swim/members/member.ts'
 import { MemberTable } from '../../../../src/swim/members/member-table.ts'
-import { ATTACKER, aliveOf, hostilePackets, TARGET } from '../../../sim/support/attack-packets.ts'
-import { FakeHost } from '../../../unit/driver/support.ts'
-import { encodePacket } from '../../../wire.ts'
+import { ATTACKER, aliveOf, hostilePackets, TARGET } from '../../../support/sim/attack-packets.ts'
+import { FakeHost } from '../../../support/unit/driver.ts'
+import { encodePacket } from '../../../support/wire.ts'
 
 const SHORT_LIST = 100
 const LONG_LIST = 1000

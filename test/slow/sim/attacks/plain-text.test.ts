@@ -6,8 +6,8 @@ import { KEY_QUERIES } from '../../../../src/serf/query/keyring-queries.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { formatKey } from '../../../../src/wire/layers/keyring.ts'
 import { REFUSAL } from '../../../../src/wire/stream.ts'
-import { ATTACKER, PORT } from '../../../sim/support/attack-packets.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { ATTACKER, PORT } from '../../../support/sim/attack-packets.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
 import {
   Address,
   decodeSerfMessage,
@@ -15,7 +15,7 @@ import {
   encodeSerfMessage,
   encodeStream,
   type SerfQuery,
-} from '../../../wire.ts'
+} from '../../../support/wire.ts'
 
 const FIRST_KEY = new Uint8Array(32).fill(1)
 const SECOND_KEY = new Uint8Array(32).fill(2)

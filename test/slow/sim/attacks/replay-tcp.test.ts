@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
-import { type Recording, record } from '../../../sim/support/recording.ts'
-import { seeds } from '../../../sim/support/seeds.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
+import { type Recording, record } from '../../../support/sim/recording.ts'
+import { seeds } from '../../../support/sim/seeds.ts'
 
 type Direction = 'requests' | 'responses'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
-import { Attacker, addressOf } from '../../../sim/support/attacker.ts'
+import { Attacker, addressOf } from '../../../support/sim/attacker.ts'
 
 const NAMES = ['m-1', 'm-2', 'm-3']
 /** The events that m-1 causes at all members before its packets are replayed. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
-import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
+import { Attacker, ackPings, addressOf } from '../../../support/sim/attacker.ts'
 
 test('D-12: a running member keeps its name after a forged leave message', async () => {
   const cluster = new Cluster({ seed: 1 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster } from '../../../../src/sim/cluster.ts'
-import { Attacker, ackPings, addressOf } from '../../../sim/support/attacker.ts'
+import { Attacker, ackPings, addressOf } from '../../../support/sim/attacker.ts'
 
 describe('an invented member with unknown protocol versions', () => {
   it('D-7: does not keep a new member from joining', async () => {

@@ -1,7 +1,7 @@
 // Broadcasts in small clusters with a low retransmit limit, where a single lost transmission matters.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { forEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed } from '../../../support/sim/seeds.ts'
 
 const SEEDS = 100
 

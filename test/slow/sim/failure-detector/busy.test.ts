@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Host } from '../../../../src/driver/host.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 const NAMES = ['m-1', 'm-2', 'm-3', 'm-4', 'm-5']
 const KEYS = Array.from({ length: 50 }, (_, number) => `job-${number}`)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
 import type { Rule } from '../../../../src/sim/links/links.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 /** Collects the warnings `member-unreachable` of all members, with the address cut out. */
 function warningsOf(cluster: Cluster): string[] {

@@ -2,9 +2,9 @@
 // process, and that no other member is declared dead.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { allKnowWithinMs, medianFirstDeadMs } from '../../../sim/support/bounds.ts'
-import { forEachSeed, seeds } from '../../../sim/support/seeds.ts'
-import { inSeconds, spreadOf } from '../../../sim/support/timing.ts'
+import { allKnowWithinMs, medianFirstDeadMs } from '../../../support/sim/bounds.ts'
+import { forEachSeed, seeds } from '../../../support/sim/seeds.ts'
+import { inSeconds, spreadOf } from '../../../support/sim/timing.ts'
 
 const MEMBERS = 50
 const SEEDS = 50

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { allKnowWithinMs } from '../../../sim/support/bounds.ts'
-import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
-import { everywhere, untilDead } from '../../../sim/support/states.ts'
+import { allKnowWithinMs } from '../../../support/sim/bounds.ts'
+import { forEachSeed, itForEachSeed } from '../../../support/sim/seeds.ts'
+import { everywhere, untilDead } from '../../../support/sim/states.ts'
 
 const deaths = (cluster: Cluster): string[] =>
   cluster.events.filter(({ type }) => type === 'member-dead').map(({ observer, about }) => `${about} by ${observer}`)

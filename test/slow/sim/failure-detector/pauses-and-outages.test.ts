@@ -1,7 +1,7 @@
 // `maxPauseMs` and `maxOutageMs` in a large cluster, and with more seeds and values than those in test/sim.
 import { describe } from 'node:test'
-import { ALL_FAULTS, assertRidesOut, optionFor, startAtSomePhase } from '../../../sim/support/interruptions.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { ALL_FAULTS, assertRidesOut, optionFor, startAtSomePhase } from '../../../support/sim/interruptions.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 for (const [members, limitMs, ms, seeds] of [
   [100, 10_000, 9000, 2],

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
-import { NO_PUSH_PULLS, openConnections } from '../../../sim/support/connections.ts'
-import { seeds } from '../../../sim/support/seeds.ts'
+import { NO_PUSH_PULLS, openConnections } from '../../../support/sim/connections.ts'
+import { seeds } from '../../../support/sim/seeds.ts'
 
 const TAGS = { role: 'storage', version: '1.24.3', region: 'eu-central-1', rpc: '10.0.0.1:8400' }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import { Random } from '../../../../src/base/random.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 const WITHOUT_RECONNECT = { internal: { reconnectIntervalMs: 0 } }
 /**

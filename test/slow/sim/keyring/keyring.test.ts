@@ -7,7 +7,7 @@ import type { Membership } from '../../../../src/membership/membership.ts'
 import { parseKeyringFile } from '../../../../src/serf/files/keyring-file.ts'
 import { Cluster, type SimMemberOptions } from '../../../../src/sim/cluster.ts'
 import { formatKey } from '../../../../src/wire/layers/keyring.ts'
-import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../support/sim/seeds.ts'
 
 const OLD = new Uint8Array(32).fill(1)
 const NEW = new Uint8Array(16).fill(2)

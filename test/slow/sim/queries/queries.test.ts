@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import type { QueryOptions } from '../../../../src/membership/queries/queries.ts'
 import type { Query } from '../../../../src/membership/queries/query.ts'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../support/sim/seeds.ts'
 
 /** Makes all members but `silent` respond to the query `load` with their names. */
 function respondToLoad(cluster: Cluster, ...silent: readonly string[]): void {

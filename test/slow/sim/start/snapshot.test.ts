@@ -4,7 +4,7 @@ import { describe } from 'node:test'
 import { textOf, utf8 } from '../../../../src/base/bytes.ts'
 import type { Cluster, SimMemberOptions } from '../../../../src/sim/cluster.ts'
 import type { SimDisk } from '../../../../src/sim/machine/disk.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 const PATH = 'snapshot'
 /** Without reconnect attempts, a restarted member rejoins only through its snapshot. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe } from 'node:test'
 import { serfOf } from '../../../../src/membership/membership.ts'
 import type { Cluster, SimMemberOptions } from '../../../../src/sim/cluster.ts'
-import { itForEachSeed } from '../../../sim/support/seeds.ts'
+import { itForEachSeed } from '../../../support/sim/seeds.ts'
 
 /** Longer than the push/pull interval, the pauses between two join rounds, and the timeouts of both. */
 const LONG_MS = 180_000

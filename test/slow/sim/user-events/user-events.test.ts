@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cluster } from '../../../../src/sim/cluster.ts'
-import { forEachSeed, itForEachSeed } from '../../../sim/support/seeds.ts'
+import { forEachSeed, itForEachSeed } from '../../../support/sim/seeds.ts'
 
 const idle = 'in an idle cluster, each member emits each event once, and gossip alone delivers nearly all'
 test(idle, async (t) => {

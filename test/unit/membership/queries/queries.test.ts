@@ -10,7 +10,7 @@ import type { QueryRequest } from '../../../../src/serf/query/send.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
 import { Cluster } from '../../../../src/sim/cluster.ts'
 import { Address } from '../../../../src/wire/address.ts'
-import { encodePayload } from '../payload-values.ts'
+import { encodePayload } from '../../../support/unit/payload-values.ts'
 
 /** Reads with `for await`. Returns the items and the error, if any. */
 async function read<Item>(items: AsyncIterable<Item>): Promise<{ items: Item[]; error: unknown }> {

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { utf8 } from '../../../../src/base/bytes.ts'
 import { ClosedError, OptionsError, SizeError } from '../../../../src/base/errors.ts'
 import type { MembershipEvent } from '../../../../src/membership/events/events.ts'
-import { withMessage } from '../../../sim/support/errors.ts'
+import { withMessage } from '../../../support/sim/errors.ts'
 import { log, settledPair, setUp } from '../support.ts'
 
 describe('sendEvent', () => {

@@ -4,7 +4,7 @@ import { utf8 } from '../../../../src/base/bytes.ts'
 import { OptionsError } from '../../../../src/base/errors.ts'
 import { eventCommand, userEventOf } from '../../../../src/membership/user-events/user-events.ts'
 import type { Serf } from '../../../../src/serf/serf.ts'
-import { encodePayload } from '../payload-values.ts'
+import { encodePayload } from '../../../support/unit/payload-values.ts'
 
 describe('eventCommand', () => {
   it('sends the option coalesce, by default false', () => {

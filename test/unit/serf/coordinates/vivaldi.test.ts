@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import { Random } from '../../../../src/base/random.ts'
 import { distance, freshCoordinate, Vivaldi } from '../../../../src/serf/coordinates/vivaldi.ts'
 import type { Coordinate } from '../../../../src/wire/types.ts'
-import { type Fields, vectorsOf } from '../../wire/vectors.ts'
+import { type Fields, vectorsOf } from '../../../support/unit/vectors.ts'
 
 function coordinate(vector: readonly number[], more: Partial<Coordinate> = {}): Coordinate {
   return { vector, error: 1.5, adjustment: 0, height: 10e-6, ...more }

@@ -20,7 +20,7 @@ import {
   row,
   suspect,
   VERSIONS,
-} from '../support.ts'
+} from '../../../support/unit/swim.ts'
 
 describe('serf-behaviour §4.1: alive messages', () => {
   it('an alive message is rejected if a protocol version is 0, or the lowest is above the highest', () => {

@@ -1,7 +1,7 @@
 // An alive message with the name and address of a member, but another process ID.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { alive, Bench, type BenchSetup, bench, dead, ping, processWith } from '../support.ts'
+import { alive, Bench, type BenchSetup, bench, dead, ping, processWith } from '../../../support/unit/swim.ts'
 
 const FIRST = processWith(1)
 const SECOND = processWith(2)

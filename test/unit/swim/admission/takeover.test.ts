@@ -5,7 +5,7 @@ import { MAX_TAKEOVERS } from '../../../../src/swim/admission/takeover.ts'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
 import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
 import type { Alive } from '../../../../src/wire/types.ts'
-import { alive, at, type Bench, bench, dead, decodeStream, left, metaOf, suspect } from '../support.ts'
+import { alive, at, type Bench, bench, dead, decodeStream, left, metaOf, suspect } from '../../../support/unit/swim.ts'
 
 /** When the last ping has no ack. */
 const END_MS = 1700

@@ -2,7 +2,19 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { WireState } from '../../../../src/wire/types.ts'
-import { alive, at, Bench, bench, dead, left, metaOf, ping, pushPull, row, suspect } from '../support.ts'
+import {
+  alive,
+  at,
+  Bench,
+  bench,
+  dead,
+  left,
+  metaOf,
+  ping,
+  pushPull,
+  row,
+  suspect,
+} from '../../../support/unit/swim.ts'
 
 describe('serf-behaviour §4 hardening: a member that does not know that it is suspect, dead or left', () => {
   it('gets a suspect message when it sends a stale alive message', () => {

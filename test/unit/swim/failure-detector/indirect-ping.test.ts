@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { gossipTick } from '../../../../src/swim/dissemination/gossip.ts'
 import { schedulePushPull } from '../../../../src/swim/dissemination/push-pull-schedule.ts'
-import { alive, at, type Bench, bench, indirectPing, left, named, ping, suspect } from '../support.ts'
+import { alive, at, type Bench, bench, indirectPing, left, named, ping, suspect } from '../../../support/unit/swim.ts'
 
 const RARE_PUSH_PULLS = { pushPullIntervalMs: 3_600_000 }
 

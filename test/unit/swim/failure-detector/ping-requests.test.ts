@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
-import { at, Bench, indirectPing, left, ping, source, suspect } from '../support.ts'
+import { at, Bench, indirectPing, left, ping, source, suspect } from '../../../support/unit/swim.ts'
 
 const REQUESTER = at(50)
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { beforeEach, describe, it } from 'node:test'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
 import type { IndirectPing, Ping } from '../../../../src/wire/types.ts'
-import { alive, at, Bench, bench, type Sent } from '../support.ts'
+import { alive, at, Bench, bench, type Sent } from '../../../support/unit/swim.ts'
 
 interface SentPing extends Sent {
   readonly ping: Ping

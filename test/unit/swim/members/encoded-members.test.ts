@@ -6,7 +6,7 @@ import type { MemberRecord } from '../../../../src/swim/members/member.ts'
 import { newRecord } from '../../../../src/swim/members/member.ts'
 import { encodePushPull } from '../../../../src/wire/messages/swim-messages.ts'
 import { WireState } from '../../../../src/wire/types.ts'
-import { at, metaOf, pushPull, row, VERSIONS } from '../support.ts'
+import { at, metaOf, pushPull, row, VERSIONS } from '../../../support/unit/swim.ts'
 
 function record(number: number): MemberRecord {
   const made = newRecord(`m${number}`, at(number), 0)

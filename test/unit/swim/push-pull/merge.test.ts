@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { SwimDelegate } from '../../../../src/swim/delegate.ts'
 import { type PushPullMember, WireState } from '../../../../src/wire/types.ts'
-import { at, Bench, bench, dead, processWith, pushPull, row, suspect } from '../support.ts'
+import { at, Bench, bench, dead, processWith, pushPull, row, suspect } from '../../../support/unit/swim.ts'
 
 /** Receives a push/pull that another member has started. */
 function receive(made: Bench, members: readonly PushPullMember[]): void {

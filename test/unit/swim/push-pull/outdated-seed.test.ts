@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { encodeTags } from '../../../../src/wire/messages/tags.ts'
 import { type PushPullMember, WireState } from '../../../../src/wire/types.ts'
-import { at, bench, processWith, pushPull, row } from '../support.ts'
+import { at, bench, processWith, pushPull, row } from '../../../support/unit/swim.ts'
 
 const { alive, suspect, dead, left } = WireState
 

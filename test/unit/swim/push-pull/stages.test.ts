@@ -16,7 +16,7 @@ import {
   pushPull,
   row,
   source,
-} from '../support.ts'
+} from '../../../support/unit/swim.ts'
 
 const ACK = { type: 'ack', seqNo: 1, payload: null } as const
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
 import { WireState } from '../../../../src/wire/types.ts'
-import { alive, at, type Bench, bench, pushPull, row, suspect } from '../support.ts'
+import { alive, at, type Bench, bench, pushPull, row, suspect } from '../../../support/unit/swim.ts'
 
 describe('another process with the name of this member', () => {
   const elsewhere = { addr: at(77).ip }

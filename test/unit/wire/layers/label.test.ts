@@ -4,7 +4,7 @@ import { AssertionError } from '../../../../src/base/assert.ts'
 import { NO_BYTES, utf8 } from '../../../../src/base/bytes.ts'
 import { DecodeError } from '../../../../src/base/errors.ts'
 import { addLabel, checkLabel, labelHeaderLength, labelOverhead } from '../../../../src/wire/layers/label.ts'
-import { toHex } from '../vectors.ts'
+import { toHex } from '../../../support/unit/vectors.ts'
 
 const rest = Uint8Array.of(8, 1)
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { DecodeError } from '../../../../src/base/errors.ts'
 import { decodeQueryFilter, encodeQueryFilter } from '../../../../src/wire/messages/query-filter.ts'
-import { type Fields, filterOf, fromHex, toHex, vectorsOf } from '../vectors.ts'
+import { type Fields, filterOf, fromHex, toHex, vectorsOf } from '../../../support/unit/vectors.ts'
 
 describe('filters of queries', () => {
   test('each golden vector is decoded, and encoded to the same bytes', () => {

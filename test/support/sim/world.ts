@@ -10,8 +10,8 @@ import type { EventLoop } from '../../../src/sim/machine/event-loop.ts'
 import type { Machine } from '../../../src/sim/machine/machine.ts'
 import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
 import { Address, isWildcard, parseIp } from '../../../src/wire/address.ts'
-import { withMessage } from '../support/errors.ts'
-import { seeds } from '../support/seeds.ts'
+import { withMessage } from './errors.ts'
+import { seeds } from './seeds.ts'
 
 /** With these options, a member opens connections only to its seeds, and to the peers that watch it. */
 export const QUIET = { probeIntervalMs: 3_600_000, internal: { pushPullIntervalMs: 0, reconnectIntervalMs: 0 } }

@@ -14,7 +14,7 @@ import {
   type SerfMessage,
   type StreamMessage,
   WireState,
-} from '../../wire.ts'
+} from '../wire.ts'
 import { ATTACKER, PORT, VERSIONS } from './attack-packets.ts'
 
 export interface AttackerOptions {

@@ -1,10 +1,10 @@
 // Lists the layers of a packet, such as encryption and compression. `decodePacket` removes them without listing them.
-import { decodeCompound } from '../src/wire/layers/compound.ts'
-import { unwrapCompressed } from '../src/wire/layers/compress.ts'
-import { open } from '../src/wire/layers/encrypt.ts'
-import { MAX_DECOMPRESSED_PACKET_BYTES } from '../src/wire/limits.ts'
-import type { WireSecurity } from '../src/wire/packet.ts'
-import { SwimType } from '../src/wire/types.ts'
+import { decodeCompound } from '../../src/wire/layers/compound.ts'
+import { unwrapCompressed } from '../../src/wire/layers/compress.ts'
+import { open } from '../../src/wire/layers/encrypt.ts'
+import { MAX_DECOMPRESSED_PACKET_BYTES } from '../../src/wire/limits.ts'
+import type { WireSecurity } from '../../src/wire/packet.ts'
+import { SwimType } from '../../src/wire/types.ts'
 
 /**
  * Returns the layers, the outermost first: `label`, `encrypt:<version>`, `crc`, `compress`, `compound:<messages>`.

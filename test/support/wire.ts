@@ -1,25 +1,25 @@
 // Encodes and decodes packets and streams for tests. Keys and labels are text, as in the options of `Membership`.
-import { utf8 } from '../src/base/bytes.ts'
-import { nodeCipher } from '../src/node/cipher.ts'
-import { fillWithEntropy } from '../src/node/entropy.ts'
-import { wrapCompressed } from '../src/wire/layers/compress.ts'
-import { Keyring, parseKey } from '../src/wire/layers/keyring.ts'
-import { encodePushPull, encodeStreamUser, encodeSwimMessage } from '../src/wire/messages/swim-messages.ts'
+import { utf8 } from '../../src/base/bytes.ts'
+import { nodeCipher } from '../../src/node/cipher.ts'
+import { fillWithEntropy } from '../../src/node/entropy.ts'
+import { wrapCompressed } from '../../src/wire/layers/compress.ts'
+import { Keyring, parseKey } from '../../src/wire/layers/keyring.ts'
+import { encodePushPull, encodeStreamUser, encodeSwimMessage } from '../../src/wire/messages/swim-messages.ts'
 import {
   type DecodedPacket,
   decodePacket as decode,
   encodePacket as encode,
   type WireSecurity,
-} from '../src/wire/packet.ts'
-import { encodeStream as encodeWhole, StreamReader, type StreamRole } from '../src/wire/stream.ts'
-import type { PacketMessage, StreamMessage } from '../src/wire/types.ts'
+} from '../../src/wire/packet.ts'
+import { encodeStream as encodeWhole, StreamReader, type StreamRole } from '../../src/wire/stream.ts'
+import type { PacketMessage, StreamMessage } from '../../src/wire/types.ts'
 
-export * from '../src/wire/address.ts'
-export * from '../src/wire/messages/coordinate.ts'
-export * from '../src/wire/messages/serf-messages.ts'
-export { encodeSwimMessage } from '../src/wire/messages/swim-messages.ts'
-export * from '../src/wire/messages/tags.ts'
-export * from '../src/wire/types.ts'
+export * from '../../src/wire/address.ts'
+export * from '../../src/wire/messages/coordinate.ts'
+export * from '../../src/wire/messages/serf-messages.ts'
+export { encodeSwimMessage } from '../../src/wire/messages/swim-messages.ts'
+export * from '../../src/wire/messages/tags.ts'
+export * from '../../src/wire/types.ts'
 
 /** The settings that all members of a cluster share. */
 export interface WireOptions {

@@ -16,7 +16,7 @@ import {
   type SerfQuery,
   SerfType,
   SwimType,
-} from '../../wire.ts'
+} from '../wire.ts'
 
 export const PORT = 7946
 export const VERSIONS: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5)
