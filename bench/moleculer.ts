@@ -11,7 +11,8 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { PACKAGE, ROOT, temporaryFolder } from '../test/support/built.ts'
+import { PACKAGE, ROOT } from '../test/support/built.ts'
+import { temporaryFolder } from '../test/support/folders.ts'
 import { PIN_OPTIONS } from '../test/support/pinned.ts'
 
 const WORKERS = 3

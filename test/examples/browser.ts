@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import type { Readable, Writable } from 'node:stream'
 import type { TestContext } from 'node:test'
-import { temporaryFolder } from '../support/built.ts'
+import { temporaryFolder } from '../support/folders.ts'
 
 export interface Page {
   /** Evaluates JavaScript in the page, and returns the value. */

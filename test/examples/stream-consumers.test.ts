@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
-import { temporaryFolder } from '../support/built.ts'
+import { temporaryFolder } from '../support/folders.ts'
 import { Instances, textAt, until } from '../support/instances.ts'
 import { examplesPlace } from './support.ts'
 

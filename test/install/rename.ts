@@ -9,7 +9,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
-import { PACKAGE, ROOT, run } from '../support/built.ts'
+import { PACKAGE, ROOT } from '../support/built.ts'
+import { run } from '../support/run.ts'
 
 const VALID_NAME = /^(@[a-z\d][a-z\d._-]*\/)?[a-z\d][a-z\d._-]*$/
 /** These two are npm's rules for a new package. */

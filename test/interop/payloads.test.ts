@@ -1,15 +1,15 @@
 // The payloads of the public API with real Serf: strings for an agent's scripts, and raw bytes for a Go member.
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Membership } from '../../src/membership/membership.ts'
+import { temporaryFolder } from '../support/folders.ts'
 import { interopTest } from './support/cluster.ts'
 
 const timeoutMs = 10_000
 
 interopTest('`serf event` and `serf query` work in both directions with strings', async (cluster) => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-payloads-'))
+  const { path: folder, remove } = temporaryFolder('payloads')
   const file = join(folder, 'input')
   writeFileSync(file, '')
   const flags = [`-event-handler=user:to-agent=cat >${file}`, '-event-handler=query:upper=tr a-z A-Z']
@@ -36,7 +36,7 @@ interopTest('`serf event` and `serf query` work in both directions with strings'
     assert.deepEqual([response?.from, response?.payload], ['agent', 'LOAD\n'])
   } finally {
     await node.destroy()
-    rmSync(folder, { recursive: true })
+    remove()
   }
 })
 

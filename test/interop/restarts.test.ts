@@ -1,9 +1,9 @@
 // Restarts beside Serf agents: the process ID after the tags, and the leaves that a new process believes.
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { temporaryFolder } from '../support/folders.ts'
 import { lacksNamespaces, Network, type Place } from '../support/netns.ts'
 import { type Cluster, interopTest } from './support/cluster.ts'
 import type { DrivenMember } from './support/members.ts'
@@ -40,14 +40,15 @@ async function restartBehindAgent(cluster: Cluster, network: Network, calls: str
 interopTest(
   'D-106: a restart is reported through an agent, whose handler gets one member-update and no new tag',
   async (cluster) => {
-    const [network, folder] = [await Network.make(3), mkdtempSync(join(tmpdir(), 'rollcall-restart-'))]
+    const network = await Network.make(3)
+    const { path: folder, remove } = temporaryFolder('restart')
     try {
       writeFileSync(join(folder, 'calls'), '')
       await restartBehindAgent(cluster, network, join(folder, 'calls'))
     } finally {
       await cluster.stop()
       await network.remove()
-      rmSync(folder, { recursive: true })
+      remove()
     }
   },
   { missing: lacksNamespaces },

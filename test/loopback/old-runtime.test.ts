@@ -1,8 +1,9 @@
 // What a runtime that's too old says. This imitates one, and `npm run test:install` tries the real Node.js 24.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { ROOT, run } from '../support/built.ts'
+import { ROOT } from '../support/built.ts'
 import { LIMIT } from '../support/loopback.ts'
+import { run } from '../support/run.ts'
 
 const OLD_RUNTIME = ['--import', 'data:text/javascript,delete Map.prototype.getOrInsert']
 

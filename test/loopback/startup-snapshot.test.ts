@@ -4,8 +4,10 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { build } from 'esbuild'
-import { ROOT, run, temporaryFolder } from '../support/built.ts'
+import { ROOT } from '../support/built.ts'
+import { temporaryFolder } from '../support/folders.ts'
 import { LIMIT } from '../support/loopback.ts'
+import { run } from '../support/run.ts'
 
 const PROGRAM = `
   import { startupSnapshot } from 'node:v8'

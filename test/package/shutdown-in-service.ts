@@ -5,8 +5,8 @@
 // readme.test.ts runs these tests, because it has the built package.
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { run } from '../support/built.ts'
 import { codeIn } from '../support/documented.ts'
+import { run } from '../support/run.ts'
 
 interface Documented {
   readonly name: string

@@ -1,8 +1,7 @@
 // Programs for tests: they use the built package under its public name, and cannot import the sources.
-import { spawn } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { run } from './run.ts'
 
 export const ROOT: string = join(import.meta.dirname, '../../')
 /** The script of the compiler, which needs no shell on any system. */
@@ -12,14 +11,6 @@ const { name, version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'u
 export const PACKAGE: string = name
 /** The file that `npm pack` writes. */
 export const TARBALL: string = `${name.replace(/^@(.*)\//, '$1-')}-${version}.tgz`
-
-export type Finished = { readonly code: number | null; readonly output: string }
-
-/** Creates a temporary folder. `remove` deletes it. */
-export function temporaryFolder(name: string): { path: string; remove: () => void } {
-  const path = realpathSync(mkdtempSync(join(tmpdir(), `rollcall-${name}-`)))
-  return { path, remove: () => rmSync(path, { recursive: true, force: true, maxRetries: 3 }) }
-}
 
 /**
  * Copies what a user gets into `place/node_modules`, from the build that test/run.ts has made. Links its dependencies
@@ -36,26 +27,4 @@ export async function installBuilt(place: string): Promise<void> {
   for (const name of ['@types/node', 'debug', 'eventemitter3']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(place, 'node_modules', name), 'junction')
   }
-}
-
-/**
- * Runs a program and returns its exit code and its output, stdout and stderr together. If it takes longer than ten
- * minutes, it is killed, and `code` is `null`.
- */
-export function run(program: string, args: readonly string[], cwd: string): Promise<Finished> {
-  const { NODE_TEST_CONTEXT: _, NODE_OPTIONS: __, ...env } = process.env
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, args, {
-      cwd,
-      env,
-      shell: program === 'npm' && process.platform === 'win32', // there, npm is a .cmd script
-      stdio: ['ignore', 'pipe', 'pipe'],
-      timeout: 600_000,
-      killSignal: 'SIGKILL',
-    })
-    let output = ''
-    for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => (output += text))
-    child.once('error', reject)
-    child.once('close', (code) => resolve({ code, output }))
-  })
 }

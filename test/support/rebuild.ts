@@ -2,7 +2,8 @@
 // the tests would otherwise run code from before your last edit.
 import { globSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { ROOT, run } from './built.ts'
+import { ROOT } from './built.ts'
+import { run } from './run.ts'
 
 /** `src/**` also matches the folders, whose times show that a file was deleted or renamed. */
 const SOURCES = ['src/**', 'examples/socket.io/adapter.ts', 'package*.json', 'tsconfig*.json', 'rolldown.config.js']
