@@ -40,7 +40,8 @@ export interface Result {
 export interface Kind {
   /** If no flag names a kind, this one runs with each seed that's a multiple of `every`. Default: never. */
   readonly every?: number
-  run(seed: number, settings: Settings): Promise<Result | Result[]>
+  /** A kind with several runs for a seed yields each result as it comes. */
+  run(seed: number, settings: Settings): AsyncIterable<Result> | Promise<Result>
 }
 
 const OTHER = 'other broken promises'
@@ -49,7 +50,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
   faults: { every: 1, run: (seed, settings) => runFaults(trialOf(seed), settings) },
   'ordinary-day': { every: 1, run: (seed, settings) => runFaults(ordinaryTrialOf(seed), settings) },
   'start-ups': { every: 1, run: startUp },
-  operations: { every: 1, run: planned(operationWithTaskSpeedOf, runOperation) },
+  operations: { run: planned(operationWithTaskSpeedOf, runOperation) },
   overload: { every: 5, run: planned(overloadOf, runOverload) },
   quorum: { every: 5, run: planned(partitionOf, runPartition) },
   links: { every: 5, run: planned(partialPartitionOf, runPartialPartition) },
@@ -89,13 +90,13 @@ function planned<Plan>(
 }
 
 /** Runs an operation without a fault, and then once more for each packet and TCP segment, which gets lost. */
-async function loseEachInTurn(seed: number, settings: Settings): Promise<Result[]> {
+async function* loseEachInTurn(seed: number, settings: Settings): AsyncIterable<Result> {
   const plan = { ...operationOf(seed, { least: 3, most: 5 }), checksSteps: false }
-  const losses = settings.lose === undefined ? Array((await runOperation(plan)).sent).keys() : [settings.lose]
+  const { sent } = await runOperation(plan)
+  const losses = [...Array(sent).keys()].filter((lose) => settings.lose === undefined || lose === settings.lose)
+  if (losses.length === 0) throw new Error(`--lose must be from 0 to ${sent - 1} for seed ${seed}`)
 
-  const results: Result[] = []
   for (const lose of losses) {
-    results.push({ plan: JSON.stringify(plan), lose, ...(await runOperation({ ...plan, lose }, settings.transcript)) })
+    yield { plan: JSON.stringify(plan), lose, ...(await runOperation({ ...plan, lose }, settings.transcript)) }
   }
-  return results
 }

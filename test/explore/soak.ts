@@ -66,5 +66,6 @@ async function run({ name, command, limitMinutes }: Part): Promise<boolean> {
   // We don't wait for `close`, because a process that the part has left behind would keep its pipes open.
   const [code] = await once(child, 'exit')
   for (const pipe of [child.stdout, child.stderr]) (pipe as Socket).unref()
+  if (child.killed) print('killed at its time limit')
   return code === 0
 }

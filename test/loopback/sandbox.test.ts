@@ -5,7 +5,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { it, mock } from 'node:test'
 
-/** Not taken from support.ts, because that imports rollcall. */
+/** Not taken from support/loopback.ts, because that imports rollcall. */
 const LIMIT = { timeout: 60_000 }
 
 for (const name of ['uptime', 'hostname', 'networkInterfaces'] as const) {
