@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
-import { until } from '../support/instances.ts'
+import { until } from '../support/until.ts'
 import { examplesPlace } from './support.ts'
 
 test('the shares stay even through a rolling restart and a crash', { timeout: 300_000 }, async (t) => {

@@ -1,10 +1,10 @@
 // Starts a PostgreSQL server for one test. It listens only on a Unix socket in a temporary folder.
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
-import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chownSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { temporaryFolder } from '../support/folders.ts'
 
 const INSTALLED = '/usr/lib/postgresql'
 
@@ -24,7 +24,7 @@ export interface Postgres {
 export async function startPostgres(t: { after(stop: () => unknown): void }): Promise<Postgres> {
   assert.ok(existsSync(INSTALLED), 'this test needs PostgreSQL: apt-get install postgresql')
   const bin = join(INSTALLED, readdirSync(INSTALLED).at(-1)!, 'bin')
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-postgres-'))
+  const { path: folder, remove } = temporaryFolder('postgres')
   // PostgreSQL refuses to run as root.
   const idOf = (flag: string): number => Number(execFileSync('id', [flag, 'postgres']))
   const user = process.getuid?.() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : undefined
@@ -43,7 +43,7 @@ export async function startPostgres(t: { after(stop: () => unknown): void }): Pr
   t.after(async () => {
     resume()
     if (existsSync(join(env.PGDATA, 'postmaster.pid'))) await stop()
-    rmSync(folder, { recursive: true })
+    remove()
   })
 
   const query = (sql: string) => run('psql', '--tuples-only', '--no-align', '--command', sql)

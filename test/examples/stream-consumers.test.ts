@@ -9,7 +9,8 @@ import { type TestContext, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
 import { temporaryFolder } from '../support/folders.ts'
-import { Instances, textAt, until } from '../support/instances.ts'
+import { Instances, textAt } from '../support/instances.ts'
+import { until } from '../support/until.ts'
 import { examplesPlace } from './support.ts'
 
 const FIRST = 3811

@@ -3,9 +3,9 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { until } from './until.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const POLL_EVERY_MS = 20
 
 export interface DemoRun {
   readonly child: ChildProcess
@@ -37,10 +37,11 @@ export function runDemo(withSerf: boolean): DemoRun {
     ended,
     output: () => output,
     async printed(pattern) {
-      while (!pattern.test(output)) {
+      await until(`the demo prints ${pattern}`, () => {
+        if (pattern.test(output)) return true
         if (child.exitCode !== null || child.signalCode !== null) throw new Error(`the demo ended:\n${output}`)
-        await pause()
-      }
+        return false
+      })
     },
   }
 }
@@ -50,9 +51,9 @@ export function memberPids(output: string): number[] {
   return [...output.matchAll(/listens on \S+, pid (\d+)/g)].map(([, pid]) => Number(pid))
 }
 
-/** Waits until none of these processes runs. The time limit of the test ends this if it takes too long. */
+/** Waits until none of these processes runs. */
 export async function allEnded(pids: readonly number[]): Promise<void> {
-  while (pids.some(isRunning)) await pause()
+  await until('the processes have ended', () => !pids.some(isRunning))
 }
 
 /** Returns false for a zombie too. In a container, nothing may remove the zombie of an orphaned process. */
@@ -68,8 +69,4 @@ function isRunning(pid: number): boolean {
     // It has just ended, or this system has no /proc. The next call decides.
     return true
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS))
 }

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
-import { setTimeout as wait } from 'node:timers/promises'
+import { until } from './until.ts'
 
 /** An instance is known by its HTTP port, which its command finds in `$PORT`. */
 export class Instances {
@@ -65,21 +65,4 @@ export function textAt(url: string, init?: RequestInit): Promise<string | undefi
   return fetch(url, init)
     .then((response) => (response.ok ? response.text() : undefined))
     .catch(() => undefined)
-}
-
-/**
- * Waits for a truthy result, and returns it. Fails after two minutes.
- * @param lastSeen returns what `check` last saw, for the failure's message
- */
-export async function until<Value>(
-  what: string,
-  check: () => Value | Promise<Value>,
-  lastSeen?: () => string,
-): Promise<Value & {}> {
-  for (const endsAt = Date.now() + 120_000; Date.now() < endsAt; await wait(50)) {
-    const value = await check()
-    if (value) return value
-  }
-  const detail = lastSeen === undefined ? '' : `. Last seen: ${lastSeen()}`
-  return assert.fail(`timed out waiting until ${what}${detail}`)
 }

@@ -1,10 +1,9 @@
 // A burst of user events over real sockets.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Membership } from '../../../../src/index.ts'
 
-test('1,000 events that are sent at once reach four other members', { timeout: 180_000 }, async () => {
+test('1,000 events that are sent at once reach four other members', { timeout: 180_000 }, async (t) => {
   const counts = [0, 0, 0, 0, 0]
   const members: Membership[] = []
   for (const index of counts.keys()) {
@@ -14,9 +13,6 @@ test('1,000 events that are sent at once reach four other members', { timeout: 1
     members.push(member)
   }
   for (let sent = 0; sent < 1000; sent++) void members[0]!.sendEvent('invalidate', String(sent))
-  for (const endsAt = performance.now() + 120_000; performance.now() < endsAt; await sleep(100)) {
-    if (counts.every((count) => count === 1000)) break
-  }
-  assert.deepEqual(counts, [1000, 1000, 1000, 1000, 1000])
+  await t.waitFor(() => assert.deepEqual(counts, [1000, 1000, 1000, 1000, 1000]), { timeout: 120_000 })
   await Promise.all(members.map((member) => member.destroy()))
 })
