@@ -2,9 +2,10 @@
 // change their tags. After the last change, all views must agree within 10 s, and the heap must have stopped growing.
 //
 //   node test/explore/churn.ts [--minutes 15] [--seed 1]
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Random } from '../../src/base/random.ts'
-import { Membership } from '../../src/index.ts'
+import { Membership, TimeoutError } from '../../src/index.ts'
 import { measureHeap, mebibytes } from '../support/heap.ts'
 
 const NAMES = Array.from({ length: 40 }, (_, index) => `m-${index + 1}`)
@@ -24,7 +25,6 @@ const running = new Map<string, Membership>()
 const counts = { joins: 0, kills: 0, leaves: 0, updates: 0 }
 let failures = 0
 
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const anyOf = <Item>(items: readonly Item[]): Item => items[random.below(items.length)] as Item
 const fail = (text: string): void => {
   console.error(`FAILED: ${text}`)
@@ -53,7 +53,10 @@ async function change(): Promise<void> {
   const action = random.below(4)
   if (action === 0) {
     counts.updates++
-    await member.setTags({ version: String(counts.updates) }).catch(() => {})
+    await member.setTags({ version: String(counts.updates) }).catch((error) => {
+      // After a timeout, the tags have changed and gossip continues.
+      if (!(error instanceof TimeoutError)) fail(`${name} couldn't set its tags: ${error}`)
+    })
   } else if (running.size < RUNNING) {
     await join(anyOf(NAMES.filter((one) => !running.has(one))))
   } else {
@@ -99,7 +102,7 @@ async function reportAgreement(): Promise<void> {
 function disagreement(): string | undefined {
   const expected = viewOf([...running.values()].map(({ local }) => local))
   for (const [name, member] of running) {
-    const view = viewOf(member.members({ state: 'alive' }))
+    const view = viewOf(member.members())
     const wrong = view.find((line) => !expected.includes(line)) ?? expected.find((line) => !view.includes(line))
     if (wrong !== undefined) return `${name} ${view.includes(wrong) ? 'still lists' : 'does not list'} ${wrong}`
   }
@@ -107,12 +110,15 @@ function disagreement(): string | undefined {
 }
 
 function viewOf(members: readonly Membership['local'][]): string[] {
-  return members.map(({ name, address, tags }) => `${name} at ${address} with ${JSON.stringify(tags)}`)
+  return members.map(
+    ({ name, state, address, tags }) => `${name} as ${state} at ${address} with ${JSON.stringify(tags)}`,
+  )
 }
 
 function reportHeap(): void {
   const half = heaps.slice(Math.floor(heaps.length / 2))
   const [first = 0, last = 0] = [half[0], half.at(-1)]
   console.log(`heap after each minute: ${heaps.map(mebibytes).join(', ')}`)
+  if (half.length < 2) fail('checking the heap takes at least 3 minutes')
   if (last > first * (1 + MAX_GROWTH)) fail('the heap still grows in the second half')
 }

@@ -69,8 +69,10 @@ export async function runFaults(trial: Trial, settings: Settings): Promise<Resul
   if (violation === undefined) return { plan: formatTrial(trial), problems: [], transcript }
 
   const failsAlike = async (smaller: Trial) => (await runTrial(smaller)).violation?.invariant === violation.invariant
-  const plan = formatTrial(await shrinkTrial(trial, failsAlike))
-  return { plan, problems: [{ category: OTHER, text: violation.message }], transcript }
+  const smallest = await shrinkTrial(trial, failsAlike)
+  // Shrinking renumbers the members, so the transcript and the smallest trial each need their own message.
+  const texts = [violation.message, `in the smallest trial: ${(await runTrial(smallest)).violation?.message}`]
+  return { plan: formatTrial(smallest), problems: texts.map((text) => ({ category: OTHER, text })), transcript }
 }
 
 async function startUp(seed: number, settings: Settings): Promise<Result> {
@@ -92,7 +94,10 @@ function planned<Plan>(
 /** Runs an operation without a fault, and then once more for each packet and TCP segment, which gets lost. */
 async function* loseEachInTurn(seed: number, settings: Settings): AsyncIterable<Result> {
   const plan = { ...operationOf(seed, { least: 3, most: 5 }), checksSteps: false }
-  const { sent } = await runOperation(plan)
+  const withoutLoss = await runOperation(plan, settings.transcript)
+  if (withoutLoss.problems.length > 0) return yield { plan: JSON.stringify(plan), ...withoutLoss }
+
+  const { sent } = withoutLoss
   const losses = [...Array(sent).keys()].filter((lose) => settings.lose === undefined || lose === settings.lose)
   if (losses.length === 0) throw new Error(`--lose must be from 0 to ${sent - 1} for seed ${seed}`)
 

@@ -7,7 +7,7 @@ export const ROOT: string = join(import.meta.dirname, '../../')
 /** The script of the compiler, which needs no shell on any system. */
 export const TSC: string = join(ROOT, 'node_modules/typescript/bin/tsc')
 const { name, version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-/** The package's name, which `npm run rename` can change. It may have a scope. */
+/** The package's name. It may have a scope. */
 export const PACKAGE: string = name
 /** The file that `npm pack` writes. */
 export const TARBALL: string = `${name.replace(/^@(.*)\//, '$1-')}-${version}.tgz`

@@ -151,6 +151,10 @@ export class OverloadChecks {
     return this.#views.filter(({ instance, readyAt }) => instance.isUp && readyAt !== undefined)
   }
 
+  runFailed(error: unknown): void {
+    this.#fail('other broken promises', `the run failed: ${error}`)
+  }
+
   #fail(category: Problem['category'], text: string): void {
     if (!this.problems.has(text)) this.#simulation.transcript.log('PROBLEM', text)
     this.problems.set(text, { category, text })

@@ -15,7 +15,7 @@ const CHANGES_MS = 10_000
 export async function runOverload(plan: Overload, transcript: TranscriptDetail = 'off') {
   const { simulation } = new Cluster({ seed: plan.seed, transcript })
   const checks = new OverloadChecks(simulation, plan)
-  await withoutTimerSearch(() => play(simulation, plan, checks))
+  await withoutTimerSearch(() => play(simulation, plan, checks).catch((error) => checks.runFailed(error)))
   return { problems: [...checks.problems.values()], limits: [...checks.limits], transcript: `${simulation.transcript}` }
 }
 
