@@ -38,10 +38,6 @@ test('the shares stay even through a rolling restart and a crash', { timeout: 30
         .map(({ length }) => length)
         .join(' ') === sizes
     const runsEach = () => new Set(shares().flat()).size === 12
-    await until(
-      `the shares are ${sizes}`,
-      () => isEven() && runsEach(),
-      () => JSON.stringify(shares()),
-    )
+    await until(`the shares are ${sizes}`, () => isEven() && runsEach(), { lastSeen: () => JSON.stringify(shares()) })
   }
 })

@@ -93,7 +93,7 @@ test('stream consumers commit each message once, and in order', { timeout: 600_0
       const runsEachOnce = isDeepStrictEqual(shares.flat().sort(), partitions)
       return runsEachOnce && isDeepStrictEqual(shares.map(({ length }) => length).sort(), sizes)
     }
-    await until(`the shares are ${sizes}`, check, () => answer)
+    await until(`the shares are ${sizes}`, check, { lastSeen: () => answer })
   }
 
   /** Adds messages to each partition, waits for their results, and compares all results so far with the messages. */

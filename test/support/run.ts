@@ -1,4 +1,5 @@
 // Runs another program for a test.
+import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 
 export type Finished = { readonly code: number | null; readonly output: string }
@@ -23,4 +24,11 @@ export function run(program: string, args: readonly string[], cwd: string): Prom
     child.once('error', reject)
     child.once('close', (code) => resolve({ code, output }))
   })
+}
+
+/** Like `run`, but returns only the output, and fails unless the exit code is 0. */
+export async function runOrFail(program: string, args: readonly string[], cwd: string): Promise<string> {
+  const { code, output } = await run(program, args, cwd)
+  assert.equal(code, 0, output)
+  return output
 }

@@ -11,7 +11,7 @@ import { cpSync, mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { PACKAGE, ROOT } from '../support/built.ts'
 import { temporaryFolder } from '../support/folders.ts'
-import { run } from '../support/run.ts'
+import { runOrFail } from '../support/run.ts'
 import { until } from '../support/until.ts'
 import { problemsOf, type Report, type TextType, type View } from './reports.ts'
 
@@ -72,10 +72,8 @@ console.log(`${count('response')} messages, ${count('event-sent')} user events, 
 if (excused > 0) console.log(`This machine stalled ${count('stall')} times, so ${excused} late results didn't count.`)
 await Promise.all([...running].map(({ child }) => child.kill('SIGKILL') && once(child, 'exit')))
 
-async function shell(folder: string, program: string, ...args: string[]): Promise<string> {
-  const { code, output } = await run(program, args, folder)
-  assert.equal(code, 0, output)
-  return output
+function shell(folder: string, program: string, ...args: string[]): Promise<string> {
+  return runOrFail(program, args, folder)
 }
 
 async function checkOut(ref: string): Promise<string> {
