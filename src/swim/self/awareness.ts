@@ -2,6 +2,7 @@
 // rises after a failed probe with missing nacks, after a local pause, after a late ack, and when this member has to
 // refute. It falls with each successful probe. The higher the score, the more time this member gives others to ack.
 // Differs (D-19): we count late acks, and stretch the probe timeout by the score. memberlist does neither.
+// We also don't count a refutation in our first probe interval (own-incarnation.ts).
 
 /** The health score: 0 is healthy, `maxMultiplier - 1` is the worst. */
 export class Awareness {
