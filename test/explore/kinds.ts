@@ -95,7 +95,10 @@ function planned<Plan>(
 async function* loseEachInTurn(seed: number, settings: Settings): AsyncIterable<Result> {
   const plan = { ...operationOf(seed, { least: 3, most: 5 }), checksSteps: false }
   const withoutLoss = await runOperation(plan, settings.transcript)
-  if (withoutLoss.problems.length > 0) return yield { plan: JSON.stringify(plan), ...withoutLoss }
+  if (withoutLoss.problems.length > 0) {
+    yield { plan: JSON.stringify(plan), ...withoutLoss }
+    return
+  }
 
   const { sent } = withoutLoss
   const losses = [...Array(sent).keys()].filter((lose) => settings.lose === undefined || lose === settings.lose)
