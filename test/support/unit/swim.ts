@@ -11,8 +11,9 @@ import { packetSpace, takeBroadcasts } from '../../../src/swim/dissemination/gos
 import type { MemberRecord } from '../../../src/swim/members/member.ts'
 import { PROFILES, type SwimSettings } from '../../../src/swim/options.ts'
 import { type Effect, Outbox } from '../../../src/swim/outbox.ts'
+import { SeedAddresses } from '../../../src/swim/self/seed-addresses.ts'
 import { Swim } from '../../../src/swim/swim.ts'
-import { Address, formatIp, parseCidr, parseIp } from '../../../src/wire/address.ts'
+import { Address, formatIp, parseAddress, parseCidr, parseIp } from '../../../src/wire/address.ts'
 import {
   decodePacketMessage,
   encodeSwimMessage,
@@ -207,6 +208,8 @@ export interface BenchSetup extends Partial<SwimSettings> {
   readonly allowedCidrs?: readonly string[]
   /** The addresses of the machine. Absent if the advertised address is fixed. */
   readonly ownIps?: readonly string[]
+  /** The addresses of the seeds, each as `ip:port`. */
+  readonly seeds?: readonly string[]
   /** True if the cluster has a secret key. */
   readonly isAuthenticated?: boolean
 }
@@ -275,7 +278,7 @@ export class Bench {
 
   constructor(setup: BenchSetup = {}) {
     const { seed = 1, name = 'm1', packetOverheadBytes = 0, meta = NO_BYTES, ...others } = setup
-    const { allowedCidrs: ranges, ownIps, address: ip, isAuthenticated = false, ...overrides } = others
+    const { allowedCidrs: ranges, ownIps, seeds = [], address: ip, isAuthenticated = false, ...overrides } = others
     const allowedCidrs = ranges?.map((text) => parseCidr(text) ?? assert.fail(text))
     this.options = { ...PROFILES.lan, ...overrides }
     const { options, delegate, outbox } = this
@@ -296,6 +299,10 @@ export class Bench {
       ...setupParts,
     })
     this.userQueue = this.swim.addQueue()
+
+    const seedAddresses = new SeedAddresses()
+    for (const text of seeds) seedAddresses.add(parseAddress(text) ?? assert.fail(text))
+    this.swim.useSeeds(() => seedAddresses)
     this.swim.start(meta)
     this.delegate.take()
   }
