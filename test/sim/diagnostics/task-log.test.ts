@@ -128,3 +128,31 @@ it('a long key or error stays on one line, and leaves room for the wait', async 
   assert.match(lines[2]!, /\(next start in 1 s\)$/)
   await cluster.close()
 })
+
+for (const [how, lastLine] of [
+  ['destroy', 'rollcall: m-1 is closed'],
+  ['leave', 'rollcall: m-1 has left the cluster'],
+] as const) {
+  it(`nothing is logged after ${how}, although tasks exit later and the application still makes calls`, async () => {
+    const lines: string[] = []
+    const write = (line: string) => void lines.push(line)
+    const logger = { debug: write, info: write, warn: write, error: write }
+    await using cluster = new Cluster({ seed: 1, options: { logger }, expectedErrors: withMessage(/no store/) })
+    await cluster.start(1)
+    const member = cluster.member('m-1')
+
+    const released = Promise.withResolvers<void>()
+    member.whileOwner('returns', () => released.promise)
+    member.whileOwner('throws', () => released.promise.then(() => assert.fail('no store')))
+    member.on('closed', () => void member.sendEvent('goodbye'))
+    await cluster.run(2000)
+    assert.equal(member.stats().runningKeys.length, 2)
+    await cluster.finish(member[how]())
+
+    released.resolve()
+    member.setReady(false)
+    void member.sendToAll('note')
+    await cluster.run(1000)
+    assert.equal(lines.at(-1), lastLine)
+  })
+}
