@@ -18,6 +18,10 @@ export class PendingTimers {
     return this.#timers.size
   }
 
+  get isAnyTaskRunning(): boolean {
+    return this.#runningTasks.size > 0
+  }
+
   /** True if there are timers, and each was set by a task that hasn't exited. */
   get areAllOfRunningTasks(): boolean {
     return this.size > 0 && this.#timers.values().every(({ setBy }) => this.#runningTasks.has(setBy))

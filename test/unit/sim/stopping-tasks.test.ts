@@ -27,6 +27,34 @@ it('close waits for a task that needs several calls, and almost 5 seconds', asyn
   assert.equal(calls, 7)
 })
 
+/** Takes many promise continuations and ticks, as an abort does on its way through layers of async functions. */
+async function unwind(): Promise<void> {
+  for (let layer = 0; layer < 200; layer++) await new Promise((resolve) => process.nextTick(resolve))
+}
+
+it('close waits for a task however many async steps come before and between its calls', async () => {
+  let calls = 0
+  const cluster = await startWith(async (clock) => {
+    for (; calls < 2; calls++) await unwind().then(() => clock.sleep(20))
+  })
+  await cluster.close()
+  assert.equal(calls, 2)
+})
+
+for (const how of ['close', 'leave'] as const) {
+  it(`${how} finds no leak if the service cancels its timer many async steps after the member has closed`, async () => {
+    const cluster = new Cluster({
+      seed: 1,
+      service: ({ membership, clock }) => {
+        const cancel = clock.every(1000, () => {})
+        membership.on('closed', () => unwind().then(cancel))
+      },
+    })
+    await cluster.start(1)
+    await (how === 'close' ? cluster.close() : cluster.leave('m-1'))
+  })
+}
+
 it('close rejects if a task needs more than 5 seconds', async () => {
   const cluster = await startWith((clock) => clock.sleep(5100))
   await assert.rejects(cluster.close(), /m-1 closed, but leaked: 1 timers/)
