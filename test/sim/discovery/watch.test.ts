@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type MemberFilter, Membership, type PeersChange } from '../../../src/index.ts'
+import { SerfMembers } from '../../../src/serf/members.ts'
 import { Cluster } from '../../../src/sim/cluster.ts'
 
 const API = { tags: { role: 'api' } }
@@ -186,4 +187,38 @@ it('join takes a single seed, watch needs no filter, and send takes the member t
   assert.deepEqual(await cluster.finish(Promise.all(responses)), ['hello new'])
   await assert.rejects(member.send(undefined as never, 'hello'), { name: 'OptionsError', option: 'to' })
   await cluster.finish(member.destroy())
+})
+
+it('a new watch lists peers in the order of their first join, and only visits former ones on request', async (t) => {
+  await using cluster = new Cluster({ seed: 1 })
+  for (const name of ['web', 'returns', 'leaves', 'stays', 'dies']) await cluster.start([name])
+  await cluster.settle()
+  await cluster.leave('returns')
+  await cluster.leave('leaves')
+  cluster.crash('dies')
+  await cluster.until(() => cluster.allSee('dies', 'dead'))
+  await cluster.restart('returns')
+  await cluster.settle()
+
+  const lookups = t.mock.method(SerfMembers.prototype, 'get')
+  const firstReport = (filter: MemberFilter) => {
+    lookups.mock.resetCalls()
+    const names: string[] = []
+    cluster.member('web').watch(filter, ({ added }) => names.push(...added.map(({ name }) => name)))()
+    const visitsFormer = lookups.mock.calls.some(({ arguments: [name] }) => name === 'leaves' || name === 'dies')
+    return { names, visitsFormer }
+  }
+
+  const ofPresent: MemberFilter[] = [
+    {},
+    { ready: 'all' },
+    { state: 'all' },
+    { state: ['alive', 'leaving'], ready: 'all' },
+  ]
+  for (const filter of ofPresent) {
+    assert.deepEqual(firstReport(filter), { names: ['returns', 'stays'], visitsFormer: false }, JSON.stringify(filter))
+  }
+  assert.deepEqual(firstReport({ state: 'all', ready: 'all' }).names, ['returns', 'leaves', 'stays', 'dies'])
+  assert.deepEqual(firstReport({ state: 'left', ready: false }), { names: ['leaves'], visitsFormer: true })
+  assert.deepEqual(firstReport({ state: ['alive', 'dead'], ready: 'all' }).names, ['returns', 'stays', 'dies'])
 })
