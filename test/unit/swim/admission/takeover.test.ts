@@ -1,11 +1,23 @@
 // An alive message with another address: the name owner is pinged before its name moves.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { MAX_TAKEOVERS } from '../../../../src/swim/admission/takeover.ts'
+import { MAX_AWAITED_ACKS, MAX_TAKEOVERS } from '../../../../src/swim/admission/takeover.ts'
 import { BUSY_MS } from '../../../../src/swim/swim.ts'
 import { INCARNATION_CEILING } from '../../../../src/swim/validation.ts'
-import type { Alive } from '../../../../src/wire/types.ts'
-import { alive, at, type Bench, bench, dead, decodeStream, left, metaOf, suspect } from '../../../support/unit/swim.ts'
+import { type Alive, WireState } from '../../../../src/wire/types.ts'
+import {
+  alive,
+  at,
+  type Bench,
+  bench,
+  dead,
+  decodeStream,
+  left,
+  metaOf,
+  pushPull,
+  row,
+  suspect,
+} from '../../../support/unit/swim.ts'
 
 /** When the last ping has no ack. */
 const END_MS = 1700
@@ -175,5 +187,63 @@ describe('an alive message with another address', () => {
       for (const port of [1, 2]) claim(made, alive(`m${number}`, 9, { port }))
     }
     assert.equal(made.packets().length, MAX_TAKEOVERS)
+  })
+})
+
+describe("another address in a seed's member list, while the name owner acks,", () => {
+  /** Returns once the name owner has acked. */
+  function hearFromSeed(made = quietBench()): Bench {
+    made.pull(pushPull([row('m2', WireState.alive, 1, { addr: at(77).ip })]))
+    made.ack(firstPing(made))
+    return made
+  }
+
+  /** Returns the sequence number of the first ping since the last call. Unlike `pingsOf`, allows piggybacked gossip. */
+  function firstPing(made: Bench): number {
+    const messages = made.packets().flatMap((packet) => packet.messages)
+    return messages.find((message) => message.type === 'ping')?.seqNo ?? assert.fail('no ping')
+  }
+
+  it('is no name conflict if nothing acks there', () => {
+    const made = hearFromSeed()
+    made.advanceTo(10_000)
+    const targets = pingsOf(made).map(({ to }) => to)
+    assert.deepEqual(targets, new Array(5).fill(at(77).key))
+    assert.deepEqual([made.delegate.take(), made.delegate.codes()], [[], []])
+    assert.equal(made.swim.members.get('m2')?.address.key, at(2).key)
+  })
+
+  it('is a name conflict once a process acks there, even after lost pings', () => {
+    const made = hearFromSeed()
+    made.advanceTo(1000)
+    assert.deepEqual(made.delegate.take(), [])
+    made.ack(pingsOf(made).at(-1)?.seqNo ?? 0)
+    assert.deepEqual(made.delegate.take(), ['conflict m2 10.0.0.77:7946'])
+  })
+
+  it('is no name conflict if the name has moved there before the ack arrives', () => {
+    const made = quietBench()
+    made.learn(left('m2', 1))
+    made.advanceTo(1000)
+    made.drain()
+    hearFromSeed(made)
+    const seqNo = firstPing(made)
+
+    made.advanceTo(END_MS)
+    claim(made, elsewhere(2))
+    made.ack(seqNo)
+    assert.deepEqual(made.delegate.take(), ['joined m2'])
+  })
+
+  it('is pinged for a limited number of members at once', () => {
+    const count = MAX_AWAITED_ACKS + 20
+    const made = quietBench(count + 1)
+    let pinged = 0
+    for (let number = 2; number < count + 2; number++) {
+      made.pull(pushPull([row(`m${number}`, WireState.alive, 1, { port: 8000 })]))
+      made.ack(firstPing(made))
+      pinged += made.packets().filter(({ to }) => to.port === 8000).length
+    }
+    assert.equal(pinged, MAX_AWAITED_ACKS)
   })
 })
