@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import dgram from 'node:dgram'
 import { once } from 'node:events'
+import { stat } from 'node:fs/promises'
 import net from 'node:net'
 import { afterEach, describe, it } from 'node:test'
 import { TransportError } from '../../../../src/base/errors.ts'
@@ -102,4 +103,12 @@ describe('node/transport/transport.ts bind', () => {
     await second.close()
     assert.deepEqual(openResources(), before)
   })
+})
+
+it('close waits for the sockets even if it is called after I/O, which takes Windows a turn longer', LIMIT, async () => {
+  const before = openResources()
+  const transport = await bind(at('127.0.0.1'), handlers())
+  await stat(import.meta.filename)
+  await transport.close()
+  assert.deepEqual(openResources(), before)
 })
