@@ -10,7 +10,7 @@ import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
 import { hasAccepted, isPresent } from '../members/member.ts'
 import { ONLY_IPV6_SEEDS } from '../network-advice.ts'
 import { addressOf, isConnected } from '../state.ts'
-import { isIpv4Peer } from './ip-version.ts'
+import { isIpv4Peer, senderOf } from './ip-version.ts'
 import type { PushPullState } from './state.ts'
 
 /** How long the machine has to accept the connection. That's enough for TCP to repeat a lost SYN. */
@@ -21,16 +21,18 @@ const MAX_OPEN_REQUESTS = 16
 
 /**
  * Call this for a push/pull that has arrived.
- * @param records the members in the push/pull. A rollcall member puts its own record first
+ * @param records the members in the push/pull
  * @param localIp the address of this member on the connection
  */
 export function checkIpv4OfSender(
   state: PushPullState,
-  [sender]: readonly PushPullMember[],
+  records: readonly PushPullMember[],
   localIp: Uint8Array | undefined,
 ): void {
   const { members, requests, options, delegate, now: startedAt } = state
   if (localIp === undefined || isIpv4(localIp) || !options.tcpPings) return
+
+  const sender = senderOf(records)
   if (sender === undefined || !isIpv4Peer(state, sender)) return
 
   const { name } = sender

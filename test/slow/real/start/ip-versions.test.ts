@@ -60,7 +60,7 @@ network('where both versions work', dualStack, (machines) => {
     })
   }
 
-  it("a snapshot's IPv4 addresses don't overrule seeds with only IPv6", async (t) => {
+  it('members with a snapshot from IPv4 take IPv6 if a seed with only IPv6 responds first', async (t) => {
     const folder = temporaryFolder('snapshots')
     t.after(folder.remove)
 
@@ -80,7 +80,8 @@ network('where both versions work', dualStack, (machines) => {
       return second!.host
     }
 
-    // A peer from the snapshot can respond before the seed, and its connection then decides.
+    // The seed nearly always wins, because a peer from the snapshot takes one more round trip. If the snapshot counted
+    // as seeds, no deploy would get IPv6.
     const hosts = await Promise.all(Array.from({ length: 3 * DEPLOYS }, hostAfterChange))
     assert.ok(hosts.includes('fd09::2'), hosts.join())
   })

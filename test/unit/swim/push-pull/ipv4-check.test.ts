@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parseIp } from '../../../../src/wire/address.ts'
 import { WireState } from '../../../../src/wire/types.ts'
-import { at, Bench, left, pushPull, row } from '../../../support/unit/swim.ts'
+import { AGENT_VERSIONS, at, Bench, left, pushPull, row } from '../../../support/unit/swim.ts'
 
 const SENDER = row('m2', WireState.alive, 1)
 const IPV6 = parseIp('fd00::1')
@@ -46,6 +46,13 @@ describe('a push/pull over IPv6 from a seed that advertises IPv4', () => {
       bench.swim.receiveRequest(1, pushPull([SENDER]), at(2), localIp)
       assert.equal(bench.swim.state.requests.size, 0)
     }
+  })
+
+  it("causes no ping if it may be a Serf agent's, whose first record can be any member's", () => {
+    const bench = knowingSender()
+    const agent = row('m3', WireState.alive, 1, { vsn: AGENT_VERSIONS })
+    bench.swim.receiveRequest(1, pushPull([SENDER, agent]), at(3), IPV6)
+    assert.equal(bench.swim.state.requests.size, 0)
   })
 
   it('causes a limited number of pings', () => {
