@@ -1,13 +1,15 @@
 // Warns if a member advertises IPv4, but only IPv6 leads to it. Members prefer IPv4 once one connection has worked that
 // way (ip-version.ts), although that may have been to a neighbor on the same machine, and some machines may lack IPv4.
+// Probes can't tell that from a crash, and helpers can hide it. But a push/pull over IPv6 gives us a second address of
+// its sender, so we can compare the two:
 //
-// Probes can't tell that from a crash, and helpers can hide it. But a push/pull over IPv6 shows that its sender is
-// running, so the sender's machine should accept a connection at the advertised address too.
-import { isIpv4 } from '../../wire/address.ts'
+//   TCP ping over IPv4 ─► no connection ─► ping over IPv6 ─► ack ─► warning
+import { Address, isIpv4, whyOutside } from '../../wire/address.ts'
 import type { PushPullMember } from '../../wire/types.ts'
 import { awaitAck } from '../failure-detector/awaited-acks.ts'
 import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
-import { hasAccepted, isPresent } from '../members/member.ts'
+import { pingUntilAck } from '../failure-detector/ping-until-ack.ts'
+import { hasAccepted } from '../members/member.ts'
 import { ONLY_IPV6_SEEDS } from '../network-advice.ts'
 import { addressOf, isConnected } from '../state.ts'
 import { isIpv4Peer, senderOf } from './ip-version.ts'
@@ -22,33 +24,36 @@ const MAX_OPEN_REQUESTS = 16
 /**
  * Call this for a push/pull that has arrived.
  * @param records the members in the push/pull
- * @param localIp the address of this member on the connection
+ * @param remote the other end of the connection
  */
-export function checkIpv4OfSender(
-  state: PushPullState,
-  records: readonly PushPullMember[],
-  localIp: Uint8Array | undefined,
-): void {
-  const { members, requests, options, delegate, now: startedAt } = state
-  if (localIp === undefined || isIpv4(localIp) || !options.tcpPings) return
+export function checkIpv4OfSender(state: PushPullState, records: readonly PushPullMember[], remote: Address): void {
+  const { members, requests, options, allowedCidrs, now: startedAt } = state
+  if (isIpv4(remote.ip) || !state.seeds().hasVersion(4)) return
+  if (!options.tcpPings || requests.size >= MAX_OPEN_REQUESTS) return
 
   const sender = senderOf(records)
   if (sender === undefined || !isIpv4Peer(state, sender)) return
 
   const { name } = sender
-  const to = addressOf(state, sender)
-  if (!state.seeds().includes(to) || requests.size >= MAX_OPEN_REQUESTS) return
+  const advertised = addressOf(state, sender)
+  if (whyOutside(allowedCidrs, advertised.ip) !== undefined) return
 
   const missed = (): void => {
-    // The sender may have exited since, or switched to IPv6.
-    const member = members.at(to)
-    if (member?.name !== name || !isPresent(member)) return
-    if (hasAccepted(member, startedAt) || isConnected(state, to)) return
+    // The sender may have switched to IPv6 since, or may only be too busy to ack.
+    const member = members.at(advertised)
+    if (member?.name !== name) return
+    if (hasAccepted(member, startedAt) || isConnected(state, advertised)) return
 
-    const problem = `${name} responds over IPv6, but not at ${to.key}, which it advertises`
-    delegate.warn('member-unreachable', `${problem}. ${ONLY_IPV6_SEEDS}`)
+    warnIfRunning(state, name, advertised, new Address(remote.ip, advertised.port))
   }
 
   const seqNo = awaitAck(state, { acked: () => {}, missed }, startedAt + WAIT_INTERVALS * options.probeIntervalMs)
-  pingOverTcp(state, name, to, seqNo, options.tcpTimeoutMs)
+  pingOverTcp(state, name, advertised, seqNo, options.tcpTimeoutMs)
+}
+
+/** The sender may have exited right after its push/pull, so we warn only if it still acks over IPv6. */
+function warnIfRunning(state: PushPullState, name: string, advertised: Address, overIpv6: Address): void {
+  const problem = `${name} responds over IPv6, but not at ${advertised.key}, which it advertises`
+  const acked = (): void => state.delegate.warn('member-unreachable', `${problem}. ${ONLY_IPV6_SEEDS}`)
+  pingUntilAck(state, { name, to: overIpv6, pausesMs: [state.options.probeTimeoutMs], acked })
 }
