@@ -28,6 +28,12 @@ it('100 random start-ups keep the promises', async () => {
   }
 })
 
+it('a member that a seed rejects while it pings the failed seeds starts no cluster', async () => {
+  // In this start-up, a newcomer has the wrong key, and TCP comes back just as its search ends.
+  const { problems } = await runStartUp(startUpOf(579_638_792))
+  assert.deepEqual(problems, [])
+})
+
 describe('a member is a cluster of one', () => {
   it('after join([]), but not after start()', async () => {
     const world = new World()
