@@ -41,3 +41,31 @@ for (const filter of [{}, { tags: { role: 'worker' } }]) {
     assert.ok((await hashesAfter(() => cluster.member('m-1').setTags({ role: 'spare' }))) >= KEYS.length)
   })
 }
+
+it("a peer's slow task causes no hashing of tasks that aren't waiting, even while others come and go", async () => {
+  const moving = { tags: { jobs: 'yes' } }
+  const options = (name: string) => ({ tags: { jobs: name === 'm-1' ? 'yes' : 'no' } })
+  await using fleet = new Fleet({ seed: 1, options }, (add) => {
+    for (const key of KEYS) add(key)
+    add('slow', moving)
+    return add
+  })
+  const { cluster } = fleet
+  await cluster.start(2)
+  await cluster.run(4000)
+  fleet.stopMs = () => 3000
+
+  const hashCount = await hashesDuring(KEYS, async () => {
+    await cluster.finish(cluster.member('m-2').setTags({ jobs: 'yes' }))
+    await cluster.finish(cluster.member('m-1').setTags({ jobs: 'no' }))
+    for (let step = 0; step < 10; step++) {
+      void cluster.service('m-2')('brief')()
+      await cluster.run(500)
+    }
+  })
+  fleet.stopMs = () => 0
+
+  const [handover] = fleet.handovers(0).filter(({ to }) => to.key === 'slow')
+  assert.ok(handover!.gapMs > 0)
+  assert.equal(hashCount, 0)
+})
