@@ -20,7 +20,7 @@ import { formatTrial, TrialCounts } from './tally.ts'
 
 export interface Settings {
   readonly transcript: TranscriptDetail
-  readonly hasBalance: boolean
+  readonly hasPartitions: boolean
   /** For `single-losses`: the only packet or segment to lose. */
   readonly lose: number | undefined
 }
@@ -85,8 +85,8 @@ function planned<Plan>(
   planOf: (seed: number) => Plan,
   run: (plan: Plan, transcript: TranscriptDetail) => Promise<Omit<Result, 'plan'>>,
 ): Kind['run'] {
-  return async (seed, { transcript, hasBalance }) => {
-    const plan = { ...planOf(seed), ...(hasBalance && { hasBalance }) }
+  return async (seed, { transcript, hasPartitions }) => {
+    const plan = { ...planOf(seed), ...(hasPartitions && { hasPartitions }) }
     return { plan: JSON.stringify(plan), ...(await run(plan, transcript)) }
   }
 }

@@ -53,7 +53,7 @@ class OperationRun {
     const seedCount = plan.kind === 'restart in place' ? plan.members : undefined
     this.#platform = new Platform(simulation, { isProduction: plan.isProduction, seedCount, ...plan.restart })
     this.#platform.onStart = (instance) => {
-      instance.hasBalance = plan.hasBalance === true
+      instance.hasPartitions = plan.hasPartitions === true
       instance.hasSlowTasks = plan.hasSlowTasks === true
       this.checks.observe(instance)
       if (plan.checksSteps) checkEachStep(simulation, instance, this.#platform.instances, this.fail)

@@ -30,7 +30,7 @@ async function play(simulation: Simulation, plan: Overload, checks: OverloadChec
   platform.onStart = (instance) => {
     const isHub = plan.isAllToAll || turnsMs.has(instance.number) || random.below(20) === 0
     instance.tasks = TASKS
-    instance.hasBalance = plan.hasBalance === true
+    instance.hasPartitions = plan.hasPartitions === true
     checks.observe(instance, isHub, turnsMs.get(instance.number) ?? 0)
     new ServiceClock(instance.host.clock).every(1000, () => isBroadcasting && checks.broadcast(instance))
   }

@@ -7,7 +7,7 @@ import type { OwnerFilter } from '../key-owner.ts'
 import type { Task } from './task.ts'
 
 export interface FilterGroup {
-  readonly filter: OwnerFilter | undefined
+  readonly filter: OwnerFilter
   readonly tasks: Set<Task>
   /** The possible owners for which the tasks were last checked. */
   possibleOwners: readonly Member[]
@@ -37,7 +37,7 @@ export class FilterGroups {
 }
 
 /** Returns the same text for all filters that ask for the same tags, in any order. */
-export function textOf(filter: OwnerFilter | undefined): string {
-  if (filter?.tags === undefined) return ''
+export function textOf(filter: OwnerFilter): string {
+  if (filter.tags === undefined) return ''
   return JSON.stringify(tagEntries(filter.tags).sort(([one], [other]) => (one < other ? -1 : 1)))
 }

@@ -1,8 +1,8 @@
-// What the option `balance` costs: the first call after the members have changed, and then asking about each key of
+// What `partitions` costs: the first call after the members have changed, and then asking about each key of
 // the list, with and without it. The cluster is simulated, but the times are real.
 //
-//   npm run bench bench/balance.ts
-//   npm run bench -- bench/balance.ts --keys 256 --members 30
+//   npm run bench bench/partitions.ts
+//   npm run bench -- bench/partitions.ts --keys 256 --members 30
 import { parseArgs } from 'node:util'
 import { Cluster } from './built.ts'
 
@@ -25,28 +25,28 @@ for (const memberCount of values.members.split(',').map(Number)) {
     // A new list needs the same work as new members, and also has to be checked.
     const listOf = (round: number) => Array.from({ length: keyCount }, (_, index) => `orders-${round}-${index}`)
     const firstMs = medianMs((round) => {
-      const balance = listOf(round)
-      return () => member.isOwner(balance[0]!, { balance })
+      const keys = listOf(round)
+      return () => member.partitions(keys).isOwner(keys[0]!)
     })
 
     const keys = listOf(0)
     const passes = Math.ceil(MIN_CALLS / keyCount)
-    const microsecondsPerKey = (filter: { balance?: string[] }): number => {
+    const microsecondsPerKey = (asked: { isOwner(key: string): boolean }): number => {
       const askAll = () => {
-        for (let pass = 0; pass < passes; pass++) for (const key of keys) member.isOwner(key, filter)
+        for (let pass = 0; pass < passes; pass++) for (const key of keys) asked.isOwner(key)
       }
       return (1000 * medianMs(() => askAll)) / (passes * keyCount)
     }
-    const plain = microsecondsPerKey({})
-    const balanced = microsecondsPerKey({ balance: keys })
+    const plain = microsecondsPerKey(member)
+    const withList = microsecondsPerKey(member.partitions(keys))
 
     rows.push({
       keys: keyCount,
       members: memberCount,
       'first call, ms': rounded(firstMs),
       'isOwner, µs': rounded(plain),
-      'with balance, µs': rounded(balanced),
-      ratio: rounded(balanced / plain),
+      'with a list, µs': rounded(withList),
+      ratio: rounded(withList / plain),
     })
   }
 }
