@@ -3,6 +3,7 @@
 // publishes its load in a tag, or a member of another role joins.
 import type { Member } from '../../../serf/members.ts'
 import { tagEntries } from '../../values/tags.ts'
+import type { KeyList } from '../key-list.ts'
 import type { OwnerFilter } from '../key-owner.ts'
 import type { Task } from './task.ts'
 
@@ -16,6 +17,8 @@ export interface FilterGroup {
 export class FilterGroups {
   /** By `Task.filterText`. A group exists for as long as it has a task. */
   readonly #groups = new Map<string, FilterGroup>()
+  /** A member can have thousands of lists, so stopping one mustn't take a search through all tasks. */
+  readonly #byList = new WeakMap<KeyList, Set<Task>>()
 
   all(): Iterable<FilterGroup> {
     return this.#groups.values()
@@ -25,14 +28,20 @@ export class FilterGroups {
     return this.#groups.getOrInsertComputed(filterText, () => ({ filter, tasks: new Set(), possibleOwners: [] }))
   }
 
+  ofList(list: KeyList): Task[] {
+    return [...(this.#byList.get(list) ?? [])]
+  }
+
   add(task: Task): void {
     this.groupOf(task).tasks.add(task)
+    if (task.list !== undefined) this.#byList.getOrInsertComputed(task.list, () => new Set()).add(task)
   }
 
   delete(task: Task): void {
     const { tasks } = this.groupOf(task)
     tasks.delete(task)
     if (tasks.size === 0) this.#groups.delete(task.filterText)
+    if (task.list !== undefined) this.#byList.get(task.list)?.delete(task)
   }
 }
 
