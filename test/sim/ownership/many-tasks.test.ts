@@ -69,3 +69,18 @@ it("a peer's slow task causes no hashing of tasks that aren't waiting, even whil
   assert.ok(handover!.gapMs > 0)
   assert.equal(hashCount, 0)
 })
+
+it("a list isn't shared out again for each task if the owners change in the middle of a check", async () => {
+  await using fleet = new Fleet({ seed: 1 }, () => {})
+  const { cluster } = fleet
+  await cluster.start(2)
+  await cluster.run(3000)
+
+  const member = cluster.member('m-1')
+  const list = member.partitions(KEYS)
+  list.whileOwner((key) => {
+    member.setReady(false)
+    list.isOwner(key)
+  })
+  assert.ok((await hashesDuring(KEYS, () => cluster.run(2000))) < 10 * KEYS.length)
+})
