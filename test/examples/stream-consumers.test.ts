@@ -18,9 +18,9 @@ const SECOND = 3812
 
 test('stream consumers commit each message once, and in order', { timeout: 600_000 }, async (t) => {
   const cwd = await examplesPlace('ioredis')
-  const { redis, folder } = await startRedis(t)
-  const firstLink = await startLink(t, folder, FIRST)
-  await startLink(t, folder, SECOND)
+  const { redis, folder, socket } = await startRedis(t)
+  const firstLink = await startLink(t, join(folder, `${FIRST}.sock`), socket)
+  await startLink(t, join(folder, `${SECOND}.sock`), socket)
   const workers = new Instances(t, cwd, `REDIS_URL=${folder}/$PORT.sock node examples/stream-consumers.ts $PORT`)
 
   const partitions: string[] = []
@@ -48,6 +48,7 @@ test('stream consumers commit each message once, and in order', { timeout: 600_0
       .hset('orders-0:consumer', { token: 'another', checkpoint: id })
       .exec()
     await produceAndCheck()
+    await until('the worker reports it', () => workers.log.some((line) => /orders-0\b.*FENCED/.test(line)))
   })
 
   await t.test('a task retries without exiting while Redis rejects writes', async () => {
@@ -102,24 +103,78 @@ test('stream consumers commit each message once, and in order', { timeout: 600_0
       for (const item of ['pen', 'ink']) await redis.xadd(partition, '*', 'item', item)
     }
 
-    for (const partition of partitions) {
-      const ids = (await redis.xrange(partition, '-', '+')).map(([id]) => id)
-      const isDone = async () => (await redis.hget(`${partition}:consumer`, 'checkpoint')) === ids.at(-1)
-      await until(`${partition} is consumed`, isDone)
-
-      const results = await redis.xrange(`${partition}:results`, '-', '+')
-      const committed = results.map(([, [, id]]) => id)
-      assert.deepEqual(committed, ids, `the results of ${partition}`)
-    }
+    for (const partition of partitions) await untilCommittedOnce(redis, partition)
   }
 })
 
-/** Starts a Redis server that listens only on `redis.sock`, in a temporary folder. */
-async function startRedis(t: TestContext): Promise<{ redis: Redis; folder: string }> {
+test('a stream consumer repeats the commits that Redis has lost', { timeout: 600_000 }, async (t) => {
+  const { redis, socket } = await startRedis(t, '--enable-debug-command', 'yes')
+  await redis.sadd('partitions', 'orders-0')
+  const workers = await startWorker(t, `REDIS_URL=${socket} HANDLER_MS=1000`)
+
+  // The snapshots have to contain the worker's token, or the fence would make it start over.
+  await produce(redis, 'orders-0')
+  await untilCommittedOnce(redis, 'orders-0')
+
+  await t.test('during a handler', async () => {
+    await produce(redis, 'orders-0')
+    const last = await produce(redis, 'orders-0')
+    await redis.save()
+    await until('the last message is being handled', () => workers.log.some((line) => line.endsWith(last)))
+
+    await redis.call('DEBUG', 'RELOAD', 'NOSAVE')
+    await untilCommittedOnce(redis, 'orders-0')
+  })
+
+  await t.test('while it waits for a message', async () => {
+    await produce(redis, 'orders-0')
+    await redis.save()
+    await untilCommittedOnce(redis, 'orders-0')
+
+    await redis.call('DEBUG', 'RELOAD', 'NOSAVE')
+    await untilCommittedOnce(redis, 'orders-0')
+  })
+})
+
+/** Starts a worker, and waits until it's ready. */
+async function startWorker(t: TestContext, variables: string): Promise<Instances> {
+  const workers = new Instances(
+    t,
+    await examplesPlace('ioredis'),
+    `${variables} node examples/stream-consumers.ts $PORT`,
+  )
+  await workers.start(FIRST)
+  return workers
+}
+
+/** Adds a message, and returns its ID. */
+async function produce(redis: Redis, partition: string): Promise<string> {
+  return (await redis.xadd(partition, '*', 'item', 'book'))!
+}
+
+/** Waits until the checkpoint is at the last message, and checks that each message has one result, in order. */
+async function untilCommittedOnce(redis: Redis, partition: string): Promise<void> {
+  const ids = (await redis.xrange(partition, '-', '+')).map(([id]) => id)
+  const isDone = async () => (await redis.hget(`${partition}:consumer`, 'checkpoint')) === ids.at(-1)
+  await until(`${partition} is consumed`, isDone)
+
+  const results = await redis.xrange(`${partition}:results`, '-', '+')
+  const committed = results.map(([, [, id]]) => id)
+  assert.deepEqual(committed, ids, `the results of ${partition}`)
+}
+
+interface RedisServer {
+  readonly redis: Redis
+  readonly folder: string
+  readonly socket: string
+}
+
+/** Starts a Redis server on a Unix socket in a temporary folder. It has no TCP port, unless `settings` gives it one. */
+async function startRedis(t: TestContext, ...settings: string[]): Promise<RedisServer> {
   assert.ifError(spawnSync('redis-server', ['--version']).error)
   const place = temporaryFolder('redis')
   const socket = join(place.path, 'redis.sock')
-  const options = ['--port', '0', '--unixsocket', socket, '--save', '']
+  const options = ['--bind', '127.0.0.1', '--port', '0', '--unixsocket', socket, '--save', '', ...settings]
   const server = spawn('redis-server', options, { cwd: place.path, stdio: 'ignore' })
   const redis = new Redis(socket, { lazyConnect: true })
   t.after(async () => {
@@ -129,14 +184,21 @@ async function startRedis(t: TestContext): Promise<{ redis: Redis; folder: strin
   })
 
   await until('Redis listens', () => existsSync(socket))
-  return { redis, folder: place.path }
+  return { redis, folder: place.path, socket }
 }
 
-/** Starts a proxy between one worker and Redis. While `dropsData` is true, its connections stay open but are silent. */
-async function startLink(t: TestContext, folder: string, port: number): Promise<{ dropsData: boolean }> {
-  const link = { dropsData: false }
+interface Link {
+  /** While this is true, connections stay open but are silent. */
+  dropsData: boolean
+  /** The socket of the Redis server that new connections lead to. */
+  target: string
+}
+
+/** Starts a proxy between one worker and Redis, which listens on the Unix socket `address`. */
+async function startLink(t: TestContext, address: string, target: string): Promise<Link> {
+  const link = { dropsData: false, target }
   const proxy = createServer((worker) => {
-    const redis = connect(join(folder, 'redis.sock'))
+    const redis = connect(link.target)
     worker.on('data', (data) => link.dropsData || redis.write(data))
     redis.pipe(worker)
     worker.on('error', () => {}).on('close', () => redis.destroy())
@@ -144,6 +206,6 @@ async function startLink(t: TestContext, folder: string, port: number): Promise<
   })
   t.after(() => void proxy.close())
 
-  await once(proxy.listen(join(folder, `${port}.sock`)), 'listening')
+  await once(proxy.listen(address), 'listening')
   return link
 }
