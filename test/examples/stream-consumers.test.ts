@@ -15,6 +15,8 @@ import { examplesPlace } from './support.ts'
 
 const FIRST = 3811
 const SECOND = 3812
+/** Replication needs TCP. */
+const REDIS_PORTS = ['3813', '3814'] as const
 
 test('stream consumers commit each message once, and in order', { timeout: 600_000 }, async (t) => {
   const cwd = await examplesPlace('ioredis')
@@ -51,14 +53,14 @@ test('stream consumers commit each message once, and in order', { timeout: 600_0
     await until('the worker reports it', () => workers.log.some((line) => /orders-0\b.*FENCED/.test(line)))
   })
 
-  await t.test('a task retries without exiting while Redis rejects writes', async () => {
+  await t.test('a task retries without exiting while Redis is out of memory', async () => {
     const from = workers.log.length
-    const failures = () => workers.log.slice(from).filter((line) => /orders-1\b.*NOREPLICAS/.test(line))
+    const failures = () => workers.log.slice(from).filter((line) => /orders-1\b.*OOM/.test(line))
 
     // In one transaction, or the worker could commit the message first.
-    await redis.multi().xadd('orders-1', '*', 'item', 'book').config('SET', 'min-replicas-to-write', 1).exec()
+    await redis.multi().xadd('orders-1', '*', 'item', 'book').config('SET', 'maxmemory', 1).exec()
     await until('the task has failed twice', () => failures().length >= 2)
-    await redis.config('SET', 'min-replicas-to-write', 0)
+    await redis.config('SET', 'maxmemory', 0)
 
     await produceAndCheck()
     assert.doesNotMatch(workers.log.slice(from).join('\n'), /task-failed/)
@@ -136,6 +138,52 @@ test('a stream consumer repeats the commits that Redis has lost', { timeout: 600
   })
 })
 
+test('a stream consumer follows the primary of Redis', { timeout: 600_000 }, async (t) => {
+  const [firstPort, secondPort] = REDIS_PORTS
+  const first = await startRedis(t, '--port', firstPort, '--repl-diskless-sync-delay', '0')
+  const second = await startRedis(t, '--port', secondPort, '--replicaof', '127.0.0.1', firstPort)
+  await untilReplicating(second.redis)
+  await first.redis.sadd('partitions', 'orders-0')
+
+  const address = join(first.folder, 'primary.sock')
+  const link = await startLink(t, address, first.socket)
+  const workers = await startWorker(t, `REDIS_URL=${address}`)
+  await produce(first.redis, 'orders-0')
+  await untilCommittedOnce(first.redis, 'orders-0')
+
+  await t.test('after a failover that keeps its connection open', async () => {
+    link.target = second.socket
+    await first.redis.call('FAILOVER')
+    await untilPrimary(second.redis)
+
+    await produce(second.redis, 'orders-0')
+    await untilCommittedOnce(second.redis, 'orders-0')
+  })
+
+  // No message reaches the worker through this replica, so there's no commit that could fail.
+  await t.test("and is unready while its address leads to a replica that's cut off", async () => {
+    const from = workers.log.length
+    await first.redis.replicaof('NO', 'ONE')
+    await second.redis.config('SET', 'masterauth', 'wrong')
+    await second.redis.replicaof('127.0.0.1', firstPort)
+    await produce(first.redis, 'orders-0')
+    await until('the worker is unready', () => workers.log.slice(from).some((line) => line.includes('is not ready')))
+
+    link.target = first.socket
+    await untilCommittedOnce(first.redis, 'orders-0')
+  })
+
+  await t.test('when the old primary refuses reads too', async () => {
+    link.target = second.socket
+    await second.redis.replicaof('NO', 'ONE')
+    await first.redis.config('SET', 'masterauth', 'wrong', 'replica-serve-stale-data', 'no')
+    await first.redis.replicaof('127.0.0.1', secondPort)
+
+    await produce(second.redis, 'orders-0')
+    await untilCommittedOnce(second.redis, 'orders-0')
+  })
+})
+
 /** Starts a worker, and waits until it's ready. */
 async function startWorker(t: TestContext, variables: string): Promise<Instances> {
   const workers = new Instances(
@@ -161,6 +209,14 @@ async function untilCommittedOnce(redis: Redis, partition: string): Promise<void
   const results = await redis.xrange(`${partition}:results`, '-', '+')
   const committed = results.map(([, [, id]]) => id)
   assert.deepEqual(committed, ids, `the results of ${partition}`)
+}
+
+async function untilReplicating(redis: Redis): Promise<void> {
+  await until('the replica is in sync', async () => (await redis.info('replication')).includes('master_link_status:up'))
+}
+
+async function untilPrimary(redis: Redis): Promise<void> {
+  await until('the replica has taken over', async () => (await redis.info('replication')).includes('role:master'))
 }
 
 interface RedisServer {
