@@ -184,6 +184,58 @@ test('a stream consumer follows the primary of Redis', { timeout: 600_000 }, asy
   })
 })
 
+test('a stream consumer works in cluster mode, with one shard', { timeout: 600_000 }, async (t) => {
+  const [firstPort, secondPort] = REDIS_PORTS
+  const settings = ['--cluster-enabled', 'yes', '--repl-diskless-sync-delay', '0']
+  const { redis, folder, socket } = await startRedis(t, '--port', firstPort, ...settings)
+  await redis.call('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  await untilClusterIsUp(redis)
+
+  const address = join(folder, 'primary.sock')
+  const link = await startLink(t, address, socket)
+  const workers = await startWorker(t, `REDIS_URL=${address}`)
+
+  const resultsKeys = {
+    'orders-0': '{orders-0:consumer}:results',
+    'orders-{1': '{orders-{1:consumer}:results',
+    '{orders}-2': '{orders}-2:results',
+    'orders-{3}': 'orders-{3}:results',
+  }
+  for (const [partition, resultsKey] of Object.entries(resultsKeys)) {
+    await t.test(`the results of ${partition} go to ${resultsKey}`, async () => {
+      await produce(redis, partition)
+      await redis.sadd('partitions', partition)
+      await untilCommittedOnce(redis, partition, resultsKey)
+    })
+  }
+
+  await t.test("it handles no message of a partition whose keys can't share a slot", async () => {
+    await produce(redis, 'orders-{}')
+    await redis.sadd('partitions', 'orders-{}')
+    await until('the task says why', () => workers.log.some((line) => /orders-\{\} failed.*rename/.test(line)))
+    assert.doesNotMatch(workers.log.join('\n'), /handling orders-\{\}/)
+  })
+
+  await t.test('it follows a failover', async () => {
+    const replica = await startRedis(t, '--port', secondPort, ...settings)
+    const primaryId = await redis.cluster('MYID')
+    await replica.redis.call('CLUSTER', 'MEET', '127.0.0.1', firstPort)
+    await untilClusterIsUp(replica.redis)
+    await replica.redis.cluster('REPLICATE', primaryId)
+    await untilReplicating(replica.redis)
+
+    link.target = replica.socket
+    await replica.redis.cluster('FAILOVER', 'TAKEOVER')
+    await until('the old primary has stepped down', async () =>
+      (await redis.info('replication')).includes('role:slave'),
+    )
+    await untilClusterIsUp(replica.redis)
+
+    await produce(replica.redis, 'orders-0')
+    await untilCommittedOnce(replica.redis, 'orders-0', resultsKeys['orders-0'])
+  })
+})
+
 /** Starts a worker, and waits until it's ready. */
 async function startWorker(t: TestContext, variables: string): Promise<Instances> {
   const workers = new Instances(
@@ -201,12 +253,12 @@ async function produce(redis: Redis, partition: string): Promise<string> {
 }
 
 /** Waits until the checkpoint is at the last message, and checks that each message has one result, in order. */
-async function untilCommittedOnce(redis: Redis, partition: string): Promise<void> {
+async function untilCommittedOnce(redis: Redis, partition: string, resultsKey = `${partition}:results`): Promise<void> {
   const ids = (await redis.xrange(partition, '-', '+')).map(([id]) => id)
   const isDone = async () => (await redis.hget(`${partition}:consumer`, 'checkpoint')) === ids.at(-1)
   await until(`${partition} is consumed`, isDone)
 
-  const results = await redis.xrange(`${partition}:results`, '-', '+')
+  const results = await redis.xrange(resultsKey, '-', '+')
   const committed = results.map(([, [, id]]) => id)
   assert.deepEqual(committed, ids, `the results of ${partition}`)
 }
@@ -217,6 +269,10 @@ async function untilReplicating(redis: Redis): Promise<void> {
 
 async function untilPrimary(redis: Redis): Promise<void> {
   await until('the replica has taken over', async () => (await redis.info('replication')).includes('role:master'))
+}
+
+async function untilClusterIsUp(redis: Redis): Promise<void> {
+  await until('the cluster is up', async () => (await redis.cluster('INFO')).includes('cluster_state:ok'))
 }
 
 interface RedisServer {
