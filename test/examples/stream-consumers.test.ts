@@ -8,8 +8,10 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
+import { codeIn } from '../support/documented.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { Instances, textAt } from '../support/instances.ts'
+import { runOrFail } from '../support/run.ts'
 import { until } from '../support/until.ts'
 import { examplesPlace } from './support.ts'
 
@@ -79,6 +81,39 @@ test('stream consumers commit each message once, and in order', { timeout: 600_0
     await Promise.all([produceAndCheck(), workers.restart(SECOND)])
     await untilSharesAre(3, 3)
     await produceAndCheck()
+  })
+
+  await t.test('the list can shrink, and a partition that comes back resumes at its checkpoint', async () => {
+    const removed = partitions.splice(-2)
+    for (const partition of removed) await produce(redis, partition)
+    await redis.srem('partitions', removed)
+    await untilSharesAre(2, 2)
+
+    const unread = await produce(redis, removed[0]!)
+    await produceAndCheck()
+    assert.notEqual(await redis.hget(`${removed[0]}:consumer`, 'checkpoint'), unread)
+
+    await addPartitions(2)
+    await untilSharesAre(3, 3)
+    await produceAndCheck()
+  })
+
+  await t.test("the recipe's command trims a partition, and keeps its unread messages", async () => {
+    await redis.srem('partitions', partitions.shift()!)
+    await untilSharesAre(2, 3)
+    const checkpoint = await redis.hget('orders-0:consumer', 'checkpoint')
+    const unread = [await produce(redis, 'orders-0'), await produce(redis, 'orders-0')]
+
+    const command = codeIn('recipes/stream-consumers.md#Trim the streams', 'sh')
+    await runOrFail('sh', ['-ec', command.replaceAll('redis-cli', `redis-cli -s ${socket}`)], folder)
+    const kept = (await redis.xrange('orders-0', '-', '+')).map(([id]) => id)
+    assert.deepEqual(kept, [checkpoint, ...unread])
+
+    await redis.del('orders-0:results')
+    await redis.sadd('partitions', 'orders-0')
+    await until('the unread messages are consumed', async () => (await redis.xlen('orders-0:results')) >= unread.length)
+    const committed = (await redis.xrange('orders-0:results', '-', '+')).map(([, [, id]]) => id)
+    assert.deepEqual(committed, unread)
   })
 
   async function addPartitions(count: number): Promise<void> {
