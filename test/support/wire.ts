@@ -1,5 +1,5 @@
 // Encodes and decodes packets and streams for tests. Keys and labels are text, as in the options of `Membership`.
-import { utf8 } from '../../src/base/bytes.ts'
+import { concat, utf8 } from '../../src/base/bytes.ts'
 import { nodeCipher } from '../../src/node/cipher.ts'
 import { fillWithEntropy } from '../../src/node/entropy.ts'
 import { wrapCompressed } from '../../src/wire/layers/compress.ts'
@@ -57,7 +57,7 @@ export function encodeStream(message: StreamMessage, options: WireOptions & Stre
 
 function streamBytes(message: StreamMessage): Uint8Array {
   if (message.type === 'push-pull') return encodePushPull(message)
-  return message.type === 'user' ? encodeStreamUser(message) : encodeSwimMessage(message)
+  return message.type === 'user' ? concat(encodeStreamUser(message)) : encodeSwimMessage(message)
 }
 
 function securityOf({ keyring, label = '' }: WireOptions): WireSecurity {

@@ -1,5 +1,6 @@
 // One instance of a service, for main.ts. It runs beside an installed version of rollcall, so it can only use what both
 // versions have. It reports what it does and sees to its parent, and `Report` in reports.ts describes that.
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { setTimeout as wait } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
@@ -8,6 +9,11 @@ import { Membership } from 'rollcall'
 const { options, seeds, jobs } = JSON.parse(process.argv[2])
 const KEYS = Array.from({ length: 1000 }, (_, index) => `größe-🙂-${index}`)
 const VALUE = { text: 'größe', bytes: Buffer.of(0xc1, 0), list: [null, true, -1.5], large: 2n ** 60n }
+const LARGER_VALUES = [
+  ...[10_000, 100_000, 1_000_000].map((size) => randomBytes(size)),
+  'größe'.repeat(70_000),
+  Array.from({ length: 5000 }, (_, id) => ({ id, name: `user-${id}`, score: id / 7, at: new Date(id) })),
+]
 const TICK_MS = 50
 const STALL_MS = 250
 /** Longer than the second that a new owner waits anyway, so it has to wait for this member's `ready` tag. */
@@ -31,10 +37,10 @@ cluster.watch({}, ({ added, removed }) => {
   for (const { name } of removed) peers.delete(name)
   for (const { name } of added) peers.add(name)
 })
-async function sendMessage(to) {
-  const response = await cluster.send(to, 'echo', VALUE, { timeoutMs: 60_000 }).catch((error) => error)
+async function sendMessage(to, value) {
+  const response = await cluster.send(to, 'echo', value, { timeoutMs: 60_000 }).catch((error) => error)
   if (response instanceof Error) problem(response.code, `send to ${to}: ${response.message}`)
-  else if (isDeepStrictEqual(response, VALUE)) report('response', { text: to })
+  else if (isDeepStrictEqual(response, value)) report('response', { text: to })
   else problem('wrong-payload', `in the response of ${to}`)
 }
 
@@ -69,8 +75,9 @@ function tick() {
   if (now() - tickedAt > TICK_MS + STALL_MS) report('stall', { since: tickedAt })
   tickedAt = now()
   for (const key of jobs) setRunning(`isOwner ${key}`, cluster.isOwner(key))
-  if (!isLeaving) for (const name of peers) void sendMessage(name)
+  if (!isLeaving) for (const name of peers) void sendMessage(name, VALUE)
   if (++ticks % 10 !== 0) return
+  if (!isLeaving) for (const name of peers) void sendMessage(name, LARGER_VALUES[(ticks / 10) % LARGER_VALUES.length])
   if (!isLeaving && cluster.isReady) sendEvent()
   const ownersOf = (key) => cluster.owners(key, { count: 100 }).map(({ name }) => name)
   const owners = Object.fromEntries([...jobs, ...KEYS].map((key) => [key, ownersOf(key)]))

@@ -82,7 +82,7 @@ export class Tally {
 export const testCipher: Cipher = {
   seal(key, nonce, plain, additional) {
     const cipher = createCipheriv(algorithm(key), key, nonce).setAAD(additional)
-    return new Uint8Array(Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]))
+    return [cipher.update(Buffer.concat(plain)), cipher.final(), cipher.getAuthTag()]
   },
   open(key, nonce, sealed, additional) {
     const decipher = createDecipheriv(algorithm(key), key, nonce).setAAD(additional)

@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { NO_BYTES, utf8 } from '../../../src/base/bytes.ts'
+import { concat, NO_BYTES, utf8 } from '../../../src/base/bytes.ts'
 import { nodeCipher } from '../../../src/node/cipher.ts'
 import { fromHex } from '../../support/unit/vectors.ts'
 
 const NONCE = new Uint8Array(12)
+
+/** Seals `plain` in two parts, of which the first ends inside an AES block. */
+function seal(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array, additional: Uint8Array): Uint8Array {
+  return concat(nodeCipher.seal(key, nonce, [plain.subarray(0, 3), plain.subarray(3)], additional))
+}
 
 // Test cases 2, 8 and 14 of the GCM specification (McGrew, Viega): zero key, zero nonce, sixteen zero bytes.
 const KNOWN = [
@@ -18,14 +23,14 @@ describe('node/cipher.ts', () => {
     it(`a key of ${keyBytes} bytes produces the published ciphertext`, () => {
       const key = new Uint8Array(keyBytes)
       const plain = new Uint8Array(16)
-      assert.deepEqual(nodeCipher.seal(key, NONCE, plain, NO_BYTES), fromHex(sealed))
+      assert.deepEqual(seal(key, NONCE, plain, NO_BYTES), fromHex(sealed))
       assert.deepEqual(nodeCipher.open(key, NONCE, fromHex(sealed), NO_BYTES), plain)
     })
   }
 
   it('an empty message is encrypted to its tag', () => {
     const key = new Uint8Array(16)
-    const sealed = nodeCipher.seal(key, NONCE, NO_BYTES, NO_BYTES)
+    const sealed = seal(key, NONCE, NO_BYTES, NO_BYTES)
     assert.deepEqual(sealed, fromHex('58e2fccefa7e3061367f1d57a4e7455a'))
     assert.deepEqual(nodeCipher.open(key, NONCE, sealed, NO_BYTES), NO_BYTES)
   })
@@ -33,7 +38,7 @@ describe('node/cipher.ts', () => {
   it('`open` fails if a bit of the ciphertext, nonce, key or additional data has changed', () => {
     const parts = [new Uint8Array(16).fill(3), new Uint8Array(12).fill(4), utf8('secret'), utf8('label')] as const
     const [key, nonce, plain, additional] = parts
-    const sealed = nodeCipher.seal(key, nonce, plain, additional)
+    const sealed = seal(key, nonce, plain, additional)
     assert.deepEqual(nodeCipher.open(key, nonce, sealed, additional), plain)
     const flipped = (bytes: Uint8Array, at: number) => bytes.map((byte, index) => (index === at ? byte ^ 1 : byte))
     for (let at = 0; at < sealed.length; at++)
@@ -49,18 +54,16 @@ describe('node/cipher.ts', () => {
     for (let length = 0; length < 16; length++) {
       assert.equal(nodeCipher.open(key, NONCE, new Uint8Array(length), NO_BYTES), undefined)
     }
-    const sealed = nodeCipher.seal(key, NONCE, utf8('x'), NO_BYTES)
+    const sealed = seal(key, NONCE, utf8('x'), NO_BYTES)
     assert.equal(nodeCipher.open(key, NO_BYTES, sealed, NO_BYTES), undefined)
     assert.equal(nodeCipher.open(new Uint8Array(17), NONCE, sealed, NO_BYTES), undefined)
   })
 
-  it('results are plain arrays with buffers of their own', () => {
+  it('what `open` returns is a plain array with a buffer of its own', () => {
     const key = new Uint8Array(32)
-    const sealed = nodeCipher.seal(key, NONCE, utf8('seventeen bytes..'), NO_BYTES)
+    const sealed = seal(key, NONCE, utf8('seventeen bytes..'), NO_BYTES)
     const opened = nodeCipher.open(key, NONCE, sealed, NO_BYTES) as Uint8Array
-    for (const bytes of [sealed, opened]) {
-      assert.equal(Object.getPrototypeOf(bytes), Uint8Array.prototype)
-      assert.equal(bytes.buffer.byteLength, bytes.length)
-    }
+    assert.equal(Object.getPrototypeOf(opened), Uint8Array.prototype)
+    assert.equal(opened.buffer.byteLength, opened.length)
   })
 })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { NO_BYTES, utf8 } from '../../../../src/base/bytes.ts'
+import { concat, NO_BYTES, utf8 } from '../../../../src/base/bytes.ts'
 import { Random } from '../../../../src/base/random.ts'
 import { nodeCipher } from '../../../../src/node/cipher.ts'
 import { wrapCompressed } from '../../../../src/wire/layers/compress.ts'
@@ -205,7 +205,7 @@ describe('a member without a key', () => {
 
   it('keeps nothing of 50 connections for messages that end within a frame', TIMEOUT, async () => {
     const frame = (items: readonly unknown[]): Uint8Array => {
-      const message = encodeStreamUser({ type: 'user', payload: packPayload(items) })
+      const message = concat(encodeStreamUser({ type: 'user', payload: packPayload(items) }))
       return encodeStream(message, { security: PLAIN, role: 'dialler', nonce: undefined })
     }
     await member.during(async () => {
