@@ -44,6 +44,32 @@ describe("a member whose handlers fill a sender's connection", () => {
     assert.equal(await warningsAfter((cluster) => sendMany(cluster, 4000, 'work', { ms: 900 })), '')
     assert.equal(await warningsAfter((cluster) => sendMany(cluster, 100, 'work', { ms: 5000 })), '')
   })
+
+  it("doesn't warn about a single large message", async () => {
+    const rows = Array.from({ length: 20_000 }, (_, id) => ({ id }))
+    assert.equal(await warningsAfter((cluster) => sendMany(cluster, 1, 'work', { ms: 3000, rows })), '')
+  })
+})
+
+it('a write that was retried with another member can be handled after the next one', async () => {
+  const writes: number[] = []
+  await using cluster = new Cluster({
+    seed: 1,
+    service: ({ membership }) => void membership.onMessage('set', (value) => void writes.push(value)),
+  })
+  await cluster.start(3)
+  await cluster.settle()
+  const set = (to: string, value: number) =>
+    cluster.finish(cluster.member('m-1').send(to, 'set', value, { timeoutMs: 1000 }))
+  await set('m-2', 0)
+
+  cluster.partition([['m-1', 'm-3'], ['m-2']])
+  await assert.rejects(set('m-2', 1), { code: 'ERR_TIMEOUT' })
+  await set('m-3', 1)
+  await set('m-3', 2)
+  cluster.heal()
+  await cluster.run(5000)
+  assert.deepEqual(writes, [0, 1, 2, 1])
 })
 
 describe('a read from an owner that hangs', () => {
