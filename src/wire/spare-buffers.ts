@@ -11,7 +11,7 @@ const MAX_BYTES = 2_097_152
 /** One spare for each power of two, so that a small message never holds on to a large buffer. */
 const spares = new Map<number, ArrayBufferLike>()
 
-/** Returns an array of this length, which may still have an earlier message's bytes. Its buffer can be larger. */
+/** Returns an array of this length, which may have an earlier message's bytes, and a buffer up to twice as large. */
 export function takeBuffer(length: number): Uint8Array {
   const sizeClass = Math.clz32(length)
   const spare = spares.get(sizeClass)

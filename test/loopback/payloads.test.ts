@@ -6,7 +6,7 @@ import { it } from 'node:test'
 import { Membership, type MembershipOptions } from '../../src/index.ts'
 import { LIMIT } from '../support/loopback.ts'
 
-/** Sizes around the limits for a spare buffer, a full frame and a part with its own write. Some repeat, to reuse a spare. */
+/** Sizes around the limits for a spare buffer, a full frame and a part with its own write. Repeats reuse a spare. */
 const SIZES = [0, 70, 8100, 9000, 9000, 65_400, 65_600, 131_000, 140_000, 135_000, 1_048_576, 600_000, 600_000, 3]
 const PATIENT = { timeoutMs: 60_000 }
 

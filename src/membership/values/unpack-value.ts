@@ -78,9 +78,12 @@ function checkDepth(length: number, levels: number): void {
 }
 
 function objectFromEntries(entries: readonly [string, unknown][]): object {
+  const mayHaveIndex = entries.some(([key]) => /^\d/.test(key))
+  if (!mayHaveIndex || entries.some(([key]) => key === LARGEST_INDEX)) return Object.fromEntries(entries)
+
   // V8 treats a key such as "1000" as an array index, and reserves memory for 1,000 properties. It doesn't do that if
   // the object already has a much larger index. So we add `LARGEST_INDEX` first, and delete it afterwards.
   const object = Object.fromEntries([[LARGEST_INDEX, null], ...entries])
-  if (!entries.some(([key]) => key === LARGEST_INDEX)) delete object[LARGEST_INDEX]
+  delete object[LARGEST_INDEX]
   return object
 }

@@ -6,7 +6,7 @@ import { fromHex } from '../../support/unit/vectors.ts'
 
 const NONCE = new Uint8Array(12)
 
-/** Seals `plain` in two parts, of which the first ends inside an AES block. */
+/** Seals `plain` in two parts. */
 function seal(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array, additional: Uint8Array): Uint8Array {
   return concat(nodeCipher.seal(key, nonce, [plain.subarray(0, 3), plain.subarray(3)], additional))
 }
@@ -19,6 +19,20 @@ const KNOWN = [
 ]
 
 describe('node/cipher.ts', () => {
+  it("leaves no plaintext in the pool that the application's buffers share", () => {
+    const plain = utf8('password=hunter2')
+    for (let round = 0; round < 3; round++) {
+      seal(new Uint8Array(32), NONCE, plain, NO_BYTES)
+      assert.ok(!Buffer.from(Buffer.from('hi').buffer).includes(plain))
+    }
+  })
+
+  it('seals a large message in parts as it does in one, even if a part ends inside an AES block', () => {
+    const key = new Uint8Array(32)
+    const plain = Uint8Array.from({ length: 10_000 }, (_, index) => index)
+    assert.deepEqual(seal(key, NONCE, plain, NO_BYTES), concat(nodeCipher.seal(key, NONCE, [plain], NO_BYTES)))
+  })
+
   for (const { keyBytes, sealed } of KNOWN) {
     it(`a key of ${keyBytes} bytes produces the published ciphertext`, () => {
       const key = new Uint8Array(keyBytes)
