@@ -1,4 +1,4 @@
-// The README's first program, run in three processes as the page says.
+// The README's first program, alone and with the snippets that extend it, run in several processes as the page says.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,19 +6,28 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ROOT } from '../support/built.ts'
 import { examplesPlace } from './support.ts'
 
-test('the first program prints what the README shows', { timeout: 300_000 }, async (t) => {
-  // Other examples use the ports from 7946 at the same time, so this one moves to 6946.
-  const page = readFileSync(join(ROOT, 'README.md'), 'utf8').replace(/\b79(\d\d)\b/g, '69$1')
-  const [, program = '', shown = ''] = /```ts check\n(.*?)```.*?```text\n(.*?)```/s.exec(page) ?? []
+// Other examples use the ports from 7946 at the same time, so this one moves to 6946.
+const page = readFileSync(join(ROOT, 'README.md'), 'utf8').replace(/\b79(\d\d)\b/g, '69$1')
+const [, program = '', shown = ''] = /```ts check\n(.*?)```.*?```text\n(.*?)```/s.exec(page) ?? []
+
+/** Saves `source` as peers.mjs. Returns a function that starts it, and resolves once it has run to its last line. */
+async function saved(t: TestContext, source: string) {
   const cwd = await examplesPlace()
-  writeFileSync(join(cwd, 'peers.mjs'), `${program}\nconsole.error('joined')`)
-  const start = async () => {
+  writeFileSync(join(cwd, 'peers.mjs'), `${source}\nconsole.error('joined')`)
+  return async () => {
     const child = spawn(process.execPath, ['peers.mjs'], { cwd })
-    t.after(() => child.kill('SIGKILL'))
+    const closed = once(child, 'close')
+    t.after(async () => {
+      child.kill('SIGKILL')
+      child.stdout.resume()
+      child.stderr.resume()
+      await closed
+    })
     // A slow machine can cause warnings first.
     for await (const line of createInterface(child.stderr)) {
       if (line === 'joined') return child
@@ -26,7 +35,10 @@ test('the first program prints what the README shows', { timeout: 300_000 }, asy
     }
     assert.fail('the program exited before it joined')
   }
+}
 
+test('the first program prints what the README shows', { timeout: 300_000 }, async (t) => {
+  const start = await saved(t, program)
   const [first, second, third] = [await start(), await start(), await start()]
   second.kill('SIGINT')
   assert.deepEqual(await once(second, 'exit'), [0, null])
@@ -37,4 +49,14 @@ test('the first program prints what the README shows', { timeout: 300_000 }, asy
     if (line.endsWith('died')) break
   }
   assert.equal(printed, shown.replaceAll('laptop', hostname()))
+})
+
+test('each snippet prints something when it is added to the first program', { timeout: 300_000 }, async (t) => {
+  const snippets = page.matchAll(/```ts check continues\n(.*?)```/gs).map(([, snippet]) => snippet)
+  const start = await saved(t, [program, ...snippets].join('\n'))
+  let printed = ''
+  for (const child of [await start(), await start()]) child.stdout.on('data', (text) => (printed += text))
+
+  const expected = [/-6947 at 127\.0\.0\.1'/, /^writing the report$/m, /-6946 \d+\.\d+$/m]
+  while (!expected.every((line) => line.test(printed))) await sleep(100, undefined, { signal: t.signal })
 })

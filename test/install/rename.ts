@@ -65,11 +65,12 @@ function refuseIfInUse(name: string): void {
   }
 }
 
-/** Until the first release, the pages say that the packages aren't on npm yet, and install them from tarballs. */
+/** Until the first release, the pages say that the packages aren't on npm yet, and install them from files. */
 function withoutTarballs(page: string): string {
   return page
     .replace(/<!-- unpublished -->.*?<!-- published -->\n*/gs, '')
     .replace(/\/path\/to\/(\S+)-[\d.]+\.tgz/g, '$1')
+    .replaceAll('git+file:///path/to/', '')
     .replace(/(?<=^COPY .*) \S+\.tgz/gm, '')
 }
 

@@ -67,7 +67,7 @@ describe('a restarted member', () => {
     "doesn't list a peer that died earlier, and gets no event for it",
     { file, seeds: 3, options: { snapshotPath: 'members', rejoinAfterLeave: true } },
     async (cluster) => {
-      assertSays('docs/guide/failure-detection.md', 'A member that starts later neither lists it nor gets an event')
+      assertSays('docs/reference/events.md', 'A member that starts later neither lists it nor gets an event')
 
       await settled(cluster, 4)
       cluster.crash('m-4', { how: 'unplugged' })

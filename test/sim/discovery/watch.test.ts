@@ -222,3 +222,20 @@ it('a new watch lists peers in the order of their first join, and only visits fo
   assert.deepEqual(firstReport({ state: 'left', ready: false }), { names: ['leaves'], visitsFormer: true })
   assert.deepEqual(firstReport({ state: ['alive', 'dead'], ready: 'all' }).names, ['returns', 'stays', 'dies'])
 })
+
+it('peers get new tags within a second, and setTags resolves even if none replies', async () => {
+  for (const seed of [1, 2, 3]) {
+    await using cluster = new Cluster({ seed, transcript: 'off' })
+    await cluster.start(10)
+    await cluster.run(10_000)
+    const member = cluster.member('m-1')
+    const peers = member.members().filter(({ isSelf }) => !isSelf)
+
+    void member.setTags({ version: 2 })
+    await cluster.run(1000)
+    for (const { name } of peers) assert.equal(cluster.member(name).member('m-1')?.tags.version, '2')
+
+    for (const { name } of peers) cluster.pause(name)
+    await cluster.finish(member.setTags({ version: 3 }), { withinMs: 2000 })
+  }
+})
