@@ -51,12 +51,16 @@ test('the first program prints what the README shows', { timeout: 300_000 }, asy
   assert.equal(printed, shown.replaceAll('laptop', hostname()))
 })
 
-test('each snippet prints something when it is added to the first program', { timeout: 300_000 }, async (t) => {
+test('the snippets print the peers, the report and the uptimes, once they are added', {
+  timeout: 300_000,
+}, async (t) => {
   const snippets = page.matchAll(/```ts check continues\n(.*?)```/gs).map(([, snippet]) => snippet)
   const start = await saved(t, [program, ...snippets].join('\n'))
   let printed = ''
   for (const child of [await start(), await start()]) child.stdout.on('data', (text) => (printed += text))
 
   const expected = [/-6947 at 127\.0\.0\.1'/, /^writing the report$/m, /-6946 \d+\.\d+$/m]
-  while (!expected.every((line) => line.test(printed))) await sleep(100, undefined, { signal: t.signal })
+  const endsAt = performance.now() + 30_000
+  while (!expected.every((line) => line.test(printed)) && performance.now() < endsAt) await sleep(100)
+  for (const line of expected) assert.match(printed, line)
 })
