@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Membership } from './built.ts'
+import { Membership } from './support/built.ts'
 
 /** Each of these sends one more, and calls `refused` if the backlog was full. */
 const SENDERS: Record<string, (cluster: Membership, refused: () => void) => unknown> = {

@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { builtPeers, goMissing } from '../test/interop/support/build.ts'
 import { lacksNamespaces, Network, type Place } from '../test/support/netns.ts'
-import { countTraffic, readCounts } from './steady/counters.ts'
+import { countTraffic, readCounts } from './support/counters.ts'
 
 /** Time for the gossip about the joins to end, and then for that of each rate's last events. */
 const SETTLE_MS = 10_000
@@ -30,7 +30,7 @@ interface Layout {
   readonly membersEach: number
 }
 
-/** A process with members, which runs event-latency/members.js or its twin in Go. */
+/** A process with members, which runs support/event-latency-members.js or its twin in Go. */
 interface Host {
   readonly process: ChildProcessByStdio<Writable, Readable, null>
   readonly lines: AsyncIterator<string>
@@ -74,7 +74,7 @@ for (const cluster of values.clusters.split(',')) {
 }
 
 function measureBuild(label: string, layout: Layout, project: string): Promise<Row[]> {
-  const program = fileURLToPath(new URL('event-latency/members.js', import.meta.url))
+  const program = fileURLToPath(new URL('support/event-latency-members.js', import.meta.url))
   return measure(label, layout, [process.execPath, program], [resolve(project, 'dist/index.mjs')])
 }
 

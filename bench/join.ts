@@ -18,8 +18,8 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { builtPeers, goMissing } from '../test/interop/support/build.ts'
 import { lacksNamespaces, Network, type Place } from '../test/support/netns.ts'
-import { BATCH, Cluster, type Kind } from './steady/cluster.ts'
-import { countTraffic, readCounts, readCpuMs } from './steady/counters.ts'
+import { BATCH, Cluster, type Kind } from './support/cluster.ts'
+import { countTraffic, readCounts, readCpuMs } from './support/counters.ts'
 
 const SECONDS = 10
 const SEPARATE_COLUMNS = ['until all know all', `until ${SECONDS} s later`, 'including startup']
@@ -118,7 +118,7 @@ async function measureOneProcess(kind: Kind): Promise<number[]> {
 
 async function crowdCommand(kind: Kind): Promise<string[]> {
   if (kind === 'go') return [join(await builtPeers(), 'serf-crowd')]
-  return [process.execPath, '--expose-gc', fileURLToPath(new URL('join/crowd.js', import.meta.url))]
+  return [process.execPath, '--expose-gc', fileURLToPath(new URL('support/join-crowd.js', import.meta.url))]
 }
 
 /** Compares the first two of `SHARED_COLUMNS`: the time and the processor time until all know all. */

@@ -4,7 +4,7 @@
 //   npm run bench bench/mass-failure.ts                                   30 seeds a row, or 10 above 30 members
 //   npm run bench -- bench/mass-failure.ts --seeds 3 --rows 9/10,15/30    9 of 10 members fail, and 15 of 30
 import { parseArgs } from 'node:util'
-import { Cluster } from './built.ts'
+import { Cluster } from './support/built.ts'
 
 const STEP_MS = 100
 const GIVE_UP_MS = 1_800_000

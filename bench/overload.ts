@@ -13,9 +13,9 @@ import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { cgroupProblem, createCgroup, limitCpu } from './overload/cgroup.ts'
+import { cgroupProblem, createCgroup, limitCpu } from './support/cgroup.ts'
 
-const MEMBER = fileURLToPath(new URL('overload/member.js', import.meta.url))
+const MEMBER = fileURLToPath(new URL('support/overload-member.js', import.meta.url))
 const HTTP_CLIENTS = 50
 const TASKS_PER_MEMBER = 4
 const HEAP_MB = 128

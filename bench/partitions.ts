@@ -4,7 +4,7 @@
 //   npm run bench bench/partitions.ts
 //   npm run bench -- bench/partitions.ts --keys 256 --members 30
 import { parseArgs } from 'node:util'
-import { Cluster } from './built.ts'
+import { Cluster } from './support/built.ts'
 
 const ROUNDS = 9
 /** Each round asks about at least this many keys, so that the clock's resolution doesn't matter. */

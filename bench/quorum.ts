@@ -4,7 +4,7 @@
 //   npm run bench bench/quorum.ts                                100 seeds for each row
 //   npm run bench -- bench/quorum.ts --seeds 10 --rows 2/5,2/20  2 of 5 members, and 2 of 20
 import { parseArgs } from 'node:util'
-import { Cluster } from './built.ts'
+import { Cluster } from './support/built.ts'
 
 const STEP_MS = 100
 const PARTITION_MS = 30_000

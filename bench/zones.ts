@@ -4,7 +4,7 @@
 //   npm run bench bench/zones.ts                                      20 seeds for each row
 //   npm run bench -- bench/zones.ts --seeds 5 --rows 10+10+1,20+20+2  the number of members in a, b and c
 import { parseArgs } from 'node:util'
-import { Cluster } from './built.ts'
+import { Cluster } from './support/built.ts'
 
 const PARTITION_MS = 90_000
 

@@ -1,5 +1,5 @@
 // serf-crowd runs many Serf members in one process, for bench/join.ts. All join the first one at the same time.
-// bench/join/crowd.js does the same with rollcall, and describes the output.
+// bench/support/join-crowd.js does the same with rollcall, and describes the output.
 //
 //	serf-crowd MEMBERS SECONDS
 package main

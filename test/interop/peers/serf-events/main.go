@@ -1,5 +1,6 @@
 // serf-events runs Serf members that send and time user events, for bench/event-latency.ts.
-// bench/event-latency/members.js does the same with rollcall, and describes the arguments, the input and the output.
+// bench/support/event-latency-members.js does the same with rollcall, and describes the arguments, the input and the
+// output.
 package main
 
 import (

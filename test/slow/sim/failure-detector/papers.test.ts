@@ -2,8 +2,8 @@
 // least three standard errors, so that they hold for any seed.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { LIFEGUARD, SWIM } from '../../../../bench/detectors.ts'
 import { runExperiment } from '../../../../bench/lifeguard.ts'
+import { LIFEGUARD, SWIM } from '../../../../bench/support/detectors.ts'
 import { failedProbesFormula, measureCluster, measureFailedProbes } from '../../../../bench/swim.ts'
 
 const MEMBERS = 10

@@ -1,7 +1,7 @@
 // Runs many members of the built library in one process, for bench/join.ts. All join the first one at the same time.
 // Prints `agreed` when all know all, and `end` before it exits, each with the time and processor time in milliseconds.
 //
-//   node --expose-gc bench/join/crowd.js <members> <seconds>
+//   node --expose-gc bench/support/join-crowd.js <members> <seconds>
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Membership } from '../../dist/index.mjs'
 

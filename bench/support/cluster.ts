@@ -144,5 +144,5 @@ async function goCommand(name: string, bind: string, secretKey: string | undefin
 }
 
 async function nodeCommand(name: string, bind: string, secretKey = ''): Promise<string[]> {
-  return [process.execPath, fileURLToPath(new URL('member.js', import.meta.url)), name, bind, secretKey]
+  return [process.execPath, fileURLToPath(new URL('cluster-member.js', import.meta.url)), name, bind, secretKey]
 }

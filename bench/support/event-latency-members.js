@@ -4,7 +4,8 @@
 //   a number   the member with that index sends an event
 //   report     prints the latencies of the events received since the last report, as a JSON array of milliseconds
 //
-//   node bench/event-latency/members.js <first index> <members here> <members in all> <key, or ''> <dist/index.mjs>
+//   node bench/support/event-latency-members.js <first index> <members here> <members in all> <key, or ''>
+//     <dist/index.mjs>
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 

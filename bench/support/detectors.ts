@@ -1,5 +1,5 @@
 // Options that make simulated members use a published failure detector: SWIM, or SWIM with Lifeguard.
-import type { SimMemberOptions } from '../src/sim/cluster.ts'
+import type { SimMemberOptions } from '../../src/sim/cluster.ts'
 
 /**
  * Lifeguard with the paper's alpha = 5 and beta = 6. Of rollcall's additions, the pings to newcomers remain, the

@@ -2,7 +2,7 @@
 // of JSON, and accepts join requests on stdin. This is a part of the protocol of the Go peers
 // (test/interop/peers/control). Ends when stdin is closed.
 //
-//   node bench/steady/member.js <name> <ip:port> [key]
+//   node bench/support/cluster-member.js <name> <ip:port> [key]
 import { createInterface } from 'node:readline'
 import { Membership } from '../../dist/index.mjs'
 
