@@ -1,7 +1,10 @@
 // The kinds of trial that `npm run explore` runs. Each one turns a seed into a plan, runs the plan and checks it.
 // To add a kind, add a row to `KINDS`. Its name becomes a flag.
 import type { TranscriptDetail } from '../../src/sim/transcript.ts'
-import { runTrial } from './exploration.ts'
+import { ordinaryTrialOf, type Trial, trialOf } from './faults/plans.ts'
+import { runTrial } from './faults/run.ts'
+import { shrinkTrial } from './faults/shrinking.ts'
+import { formatTrial, TrialCounts } from './faults/tally.ts'
 import { partialPartitionOf } from './links/plans.ts'
 import { runPartialPartition } from './links/run.ts'
 import type { Handovers } from './operations/handovers.ts'
@@ -12,11 +15,8 @@ import { overloadOf } from './overload/plans.ts'
 import { runOverload } from './overload/run.ts'
 import { partitionOf } from './quorum/plans.ts'
 import { runPartition } from './quorum/run.ts'
-import { ordinaryTrialOf, type Trial, trialOf } from './schedules.ts'
-import { shrinkTrial } from './shrinking.ts'
-import { startUpOf } from './start-up-plans.ts'
-import { runStartUp } from './start-ups.ts'
-import { formatTrial, TrialCounts } from './tally.ts'
+import { startUpOf } from './start-ups/plans.ts'
+import { runStartUp } from './start-ups/run.ts'
 
 export interface Settings {
   readonly transcript: TranscriptDetail

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { JoinError, OptionsError } from '../../../src/index.ts'
-import { startUpOf } from '../../explore/start-up-plans.ts'
-import { runStartUp } from '../../explore/start-ups.ts'
+import { startUpOf } from '../../explore/start-ups/plans.ts'
+import { runStartUp } from '../../explore/start-ups/run.ts'
 import { seeds } from '../../support/sim/seeds.ts'
 import { ips, type Pod, World } from '../../support/sim/world.ts'
 

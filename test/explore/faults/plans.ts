@@ -1,8 +1,8 @@
 // Generates the random trial of a seed, as plain data: the number of members, their options, and the faults with their
 // times. Each trial uses only some kinds of faults, because some bugs need many faults of one kind (swarm testing:
 // Groce et al., ISSTA 2012).
-import { Random } from '../../src/base/random.ts'
-import type { ClusterOptions, SimMemberOptions } from '../../src/sim/cluster.ts'
+import { Random } from '../../../src/base/random.ts'
+import type { ClusterOptions, SimMemberOptions } from '../../../src/sim/cluster.ts'
 import { BREAKING, type DiskState, type Fault, type FaultKind } from './faults.ts'
 
 /** The size of socket buffers, and the processes on each machine. */

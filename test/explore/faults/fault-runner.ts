@@ -1,11 +1,11 @@
 // Starts and ends the faults of a trial in a simulated cluster, and counts them. Skips a fault that is impossible at
 // the moment, such as a pause of a crashed process. Faults can overlap, so after each change, the state of links and
 // processes is calculated from all active faults.
-import { OptionsError, TransportError } from '../../src/base/errors.ts'
-import type { Membership } from '../../src/membership/membership.ts'
-import type { Cluster } from '../../src/sim/cluster.ts'
-import type { CutKind, LinkOptions } from '../../src/sim/links/links.ts'
-import type { DiskFault } from '../../src/sim/machine/disk.ts'
+import { OptionsError, TransportError } from '../../../src/base/errors.ts'
+import type { Membership } from '../../../src/membership/membership.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import type { CutKind, LinkOptions } from '../../../src/sim/links/links.ts'
+import type { DiskFault } from '../../../src/sim/machine/disk.ts'
 import { type DiskState, type Fault, nameOf } from './faults.ts'
 import type { ServiceChecks } from './service-checks.ts'
 

@@ -1,9 +1,9 @@
-// The faults of a trial, as plain data that can be printed, replayed and shrunk. schedules.ts generates them, and
+// The faults of a trial, as plain data that can be printed, replayed and shrunk. plans.ts generates them, and
 // fault-runner.ts runs them. Members are numbers: 1 is `m-1`. Times are in milliseconds of the simulation, whose clock
 // differs from those of members that drift.
 
-import type { CutKind } from '../../src/sim/links/links.ts'
-import type { DiskFault } from '../../src/sim/machine/disk.ts'
+import type { CutKind } from '../../../src/sim/links/links.ts'
+import type { DiskFault } from '../../../src/sim/machine/disk.ts'
 
 interface At {
   /** When the fault starts, counted from the moment when all members have joined. */

@@ -1,10 +1,10 @@
 // The checks of a cluster that agrees and has no faults: nothing happens without a cause, broadcasts reach all members,
 // and a paused member is detected in time and refutes the suspicion. The time limits follow from the options.
-import { serfOf } from '../../src/membership/membership.ts'
-import type { Member, MemberState } from '../../src/serf/members.ts'
-import type { Cluster } from '../../src/sim/cluster.ts'
-import type { SwimSettings } from '../../src/swim/options.ts'
-import { InvariantError, type InvariantName } from '../checkers/invariants.ts'
+import { serfOf } from '../../../src/membership/membership.ts'
+import type { Member, MemberState } from '../../../src/serf/members.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import type { SwimSettings } from '../../../src/swim/options.ts'
+import { InvariantError, type InvariantName } from '../../checkers/invariants.ts'
 
 /**
  * Advances the virtual time until `holds` returns true. Rejects with an `InvariantError` if that takes longer than

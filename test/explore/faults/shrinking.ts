@@ -2,7 +2,7 @@
 // Hildebrandt: "Simplifying and Isolating Failure-Inducing Input", 2002), then members and single options. Repeats this
 // until nothing more can be removed.
 import { type Fault, membersIn } from './faults.ts'
-import type { Trial } from './schedules.ts'
+import type { Trial } from './plans.ts'
 
 const MAX_RUNS = 400
 

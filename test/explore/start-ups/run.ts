@@ -1,4 +1,4 @@
-// Runs a start-up (start-up-plans.ts), and checks through the public API what `join` and `isReady` promise:
+// Runs a start-up (plans.ts), and checks through the public API what `join` and `isReady` promise:
 //
 //   join              settles within 100 s. If the cluster was reachable, it resolves, and the member knows the cluster
 //   required          resolves only if the member is ready
@@ -11,11 +11,11 @@
 // One thing can't be helped: if a cluster is silent for as long as a connection attempt takes, a second one starts.
 // So does one behind a lasting fault. A blocked process is silent too, and isn't checked until it runs again. While any
 // process is blocked, the 3 s of `peers` don't count, because a searching member may be waiting for that one.
-import { JoinError, type JoinOptions, type Seeds } from '../../src/index.ts'
-import type { TranscriptDetail } from '../../src/sim/transcript.ts'
-import { formatIp } from '../../src/wire/address.ts'
-import { type Pod, World } from '../support/sim/world.ts'
-import type { Block, Newcomer, StartUp } from './start-up-plans.ts'
+import { JoinError, type JoinOptions, type Seeds } from '../../../src/index.ts'
+import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
+import { formatIp } from '../../../src/wire/address.ts'
+import { type Pod, World } from '../../support/sim/world.ts'
+import type { Block, Newcomer, StartUp } from './plans.ts'
 
 const [RIGHT_KEY, WRONG_KEY] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)]
 const DEAD_SEED = '10.9.0.1'

@@ -1,8 +1,8 @@
 // Checks what a service sees on an ordinary day: some processes are busy, and some are restarted. No key is without an
 // owner for long, and no user event is lost without a warning, also in each phase of a join.
-import type { Membership } from '../../src/membership/membership.ts'
-import type { Cluster } from '../../src/sim/cluster.ts'
-import { InvariantError } from '../checkers/invariants.ts'
+import type { Membership } from '../../../src/membership/membership.ts'
+import type { Cluster } from '../../../src/sim/cluster.ts'
+import { InvariantError } from '../../checkers/invariants.ts'
 
 const KEYS = Array.from({ length: 30 }, (_, number) => `key-${number}`)
 /** The longest time without an owner that docs/guide/ownership.md names. */

@@ -1,9 +1,9 @@
 // Sums up the outcomes of many trials: how often each fault has happened and had an effect, and how long the members
 // needed to agree. Also formats trials for printing.
-import type { Outcome } from './exploration.ts'
-import type { Trial } from './schedules.ts'
+import type { Trial } from './plans.ts'
+import type { Outcome } from './run.ts'
 
-/** The names of all faults that schedules.ts can generate. Each must happen in a long list of seeds. */
+/** The names of all faults that plans.ts can generate. Each must happen in a long list of seeds. */
 const ALL_FAULTS: readonly string[] = [
   ...['killed', 'unplugged'].map((how) => `crash: ${how}`),
   ...['kept', 'lost', 'kept, without seeds'].map((disk) => `restart: disk ${disk}`),

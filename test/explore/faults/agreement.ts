@@ -8,10 +8,10 @@
 //   merge       Parts of the cluster that consider each other dead find each other again. See `mergeIntervals`.
 //   push/pull   A push/pull with a dead member must time out before the next one starts.
 //   broadcast   Gossip reaches all members (SWIM §5), first with the last suspicion and then with its refutation.
-import type { Membership } from '../../src/membership/membership.ts'
-import type { MemberState } from '../../src/serf/members.ts'
-import type { Settings } from '../../src/serf/options.ts'
-import { suspicionMinMs } from '../../src/swim/members/suspicion-timeout.ts'
+import type { Membership } from '../../../src/membership/membership.ts'
+import type { MemberState } from '../../../src/serf/members.ts'
+import type { Settings } from '../../../src/serf/options.ts'
+import { suspicionMinMs } from '../../../src/swim/members/suspicion-timeout.ts'
 
 const RISK = 1e-6
 /** A member contacts its seeds again within this time. See src/membership/join/rounds/round-schedule.ts. */

@@ -1,6 +1,6 @@
 // Draws a start-up from a seed: which members are running, which ones start or leave, and what's wrong meanwhile.
-// start-ups.ts runs it.
-import { Random } from '../../src/base/random.ts'
+// run.ts runs it.
+import { Random } from '../../../src/base/random.ts'
 
 export interface StartUp {
   readonly seed: number

@@ -1,18 +1,18 @@
 // Runs a trial: starts a cluster, runs the faults and ends them. All members are checked after every step. After the
 // faults, the members must agree and pass the checks of steady-state.ts. A violation is part of the outcome and is not
 // thrown. The same trial always gives the same outcome.
-import { TimeoutError } from '../../src/base/errors.ts'
-import { resolveOptions } from '../../src/membership/options.ts'
-import type { Cluster, ServiceSetup } from '../../src/sim/cluster.ts'
-import type { TranscriptDetail } from '../../src/sim/transcript.ts'
-import { checkedCluster } from '../checkers/checked-cluster.ts'
-import { InvariantError, type InvariantName, invariantErrorIn } from '../checkers/invariants.ts'
-import { MessageChecks } from '../checkers/message-checks.ts'
-import { OwnerEventChecks } from '../checkers/owner-event-checks.ts'
+import { TimeoutError } from '../../../src/base/errors.ts'
+import { resolveOptions } from '../../../src/membership/options.ts'
+import type { Cluster, ServiceSetup } from '../../../src/sim/cluster.ts'
+import type { TranscriptDetail } from '../../../src/sim/transcript.ts'
+import { checkedCluster } from '../../checkers/checked-cluster.ts'
+import { InvariantError, type InvariantName, invariantErrorIn } from '../../checkers/invariants.ts'
+import { MessageChecks } from '../../checkers/message-checks.ts'
+import { OwnerEventChecks } from '../../checkers/owner-event-checks.ts'
 import { agreeWithinMs, disagreement } from './agreement.ts'
 import { FaultRunner } from './fault-runner.ts'
 import { lengthOf } from './faults.ts'
-import type { MachineOptions, Trial } from './schedules.ts'
+import type { MachineOptions, Trial } from './plans.ts'
 import { ServiceChecks } from './service-checks.ts'
 import { checkRefutation, checkSteadyState, type WaitFor } from './steady-state.ts'
 
