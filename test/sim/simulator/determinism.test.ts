@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
 import { Cluster } from '../../../src/sim/cluster.ts'
+import { type Everything, everything } from '../../support/sim/everything.ts'
 import { firstDifference } from '../../support/sim/first-difference.ts'
-import { type Everything, everything } from '../support/everything.ts'
-import { currentTranscripts, storedTranscripts } from '../support/transcripts.ts'
+import { currentTranscripts, storedTranscripts } from '../../support/sim/transcripts.ts'
 
 describe('a run with all kinds of faults', () => {
   let firstRun: Everything

@@ -1,11 +1,11 @@
-// The folder ../transcripts has a text for each run of runs.ts, so that a change of the protocol shows in the diff.
+// test/sim/transcripts has a text for each run of transcript-runs.ts, so that a protocol change shows in the diff.
 //
 //   npm run transcripts      renews the texts; rejected if CI=true
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Cluster } from '../../../src/sim/cluster.ts'
-import { OPTIONS, RUNS, type Run } from './runs.ts'
+import { OPTIONS, RUNS, type Run } from './transcript-runs.ts'
 
-const FOLDER = new URL('../transcripts/', import.meta.url)
+const FOLDER = new URL('../../sim/transcripts/', import.meta.url)
 
 /** Returns the stored texts by file name. */
 export function storedTranscripts(): Readonly<Record<string, string>> {
