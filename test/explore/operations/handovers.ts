@@ -1,6 +1,6 @@
-// Measures how tasks move between instances. An "overlap" is a time in which two instances run a key's task, and a "gap"
-// is the time from the exit of its last run to its next start. A run counts until it has exited, even after its abort.
-import type { TaskRun } from './instance.ts'
+// Sums up how tasks move between instances. An "overlap" is a time in which two instances run a key's task, and a "gap"
+// is the time from the exit of its last run to its next start.
+import { handoversOf, type TaskRun } from '../../support/sim/handovers.ts'
 
 export interface Handovers {
   readonly speed: 'prompt' | 'slow'
@@ -12,15 +12,11 @@ export interface Handovers {
 export function overlapsAndGaps(runs: readonly TaskRun[], endedAt: number): Omit<Handovers, 'speed'> {
   const overlapsMs: number[] = []
   const gapsMs: number[] = []
-  const lastExits = new Map<string, number>()
+  const endedRuns = runs.map((run) => ({ ...run, exitedAt: run.exitedAt ?? endedAt }))
 
-  for (const { key, startedAt, exitedAt = endedAt } of runs.toSorted((one, other) => one.startedAt - other.startedAt)) {
-    const lastExit = lastExits.get(key)
-    lastExits.set(key, Math.max(lastExit ?? 0, exitedAt))
-    if (lastExit === undefined) continue
-
-    if (startedAt < lastExit) overlapsMs.push(Math.min(lastExit, exitedAt) - startedAt)
-    else gapsMs.push(startedAt - lastExit)
+  for (const { from, to, gapMs } of handoversOf(endedRuns)) {
+    if (gapMs < 0) overlapsMs.push(Math.min(from.exitedAt, to.exitedAt) - to.startedAt)
+    else gapsMs.push(gapMs)
   }
   return { overlapsMs, gapsMs }
 }
