@@ -1,7 +1,7 @@
 // Pins the packages that tests install without a lock file, so that somebody else's release can't block ours.
 // test/README.md#pinned-packages says how to move the date.
 
-const PINNED_DATE = '2027-01-08T18:00Z'
+const PINNED_DATE = '2027-01-10T01:30Z'
 
 /**
  * Options for `npm install` that make it skip every version published after `PINNED_DATE`, also of indirect
