@@ -36,8 +36,9 @@ let last = { sentence: '', owners: '' }
 /** The button presses of this run, including those that a replay has yet to play. */
 let presses = []
 
-const openedLink = location.hash
-const recorded = parseLink(openedLink)
+/** `location.hash` can't tell us this, because it's empty for a link that was cut off right after its `#`. */
+const wasOpenedWithLink = location.href.includes('#')
+const recorded = parseLink(location.hash)
 
 export const sim = new Cluster({
   seed: recorded.seed || Math.ceil(Math.random() * 1e6),
@@ -122,8 +123,8 @@ const replaySteps = recorded.presses.filter(canReplay)
 
 /** Whether the page was opened with a link that it can't replay in full. */
 export function isLinkDamaged() {
-  if (openedLink === '') return false
-  return recorded.seed === 0 || replaySteps.length < recorded.presses.length
+  if (!wasOpenedWithLink) return false
+  return recorded.isCutOff || recorded.seed === 0 || replaySteps.length < recorded.presses.length
 }
 
 /** Presses one of `BUTTONS`, canceling any replay. */
