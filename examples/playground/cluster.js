@@ -212,10 +212,28 @@ export function sentences() {
 function ownerSentence() {
   const [owner, ...others] = NAMES.filter((name) => owners.has(name))
   if (sim.names.length > 0 && currentSecond() === last.second) return ''
-  if (owner === undefined) return 'No instance runs the job.'
+  if (owner === undefined) return noOwnerSentence()
   if (others.length > 0) return `${[owner, ...others].join(' and ')} each run the job.`
   if (last.sentence === '') return `${owner} runs the job. Kill it.`
-  const subject = owner === last.name ? 'It' : owner
+  const subject = subjectFor(owner)
   if (last.owners === owner) return `${subject} still runs the job.`
   return last.owners === last.name ? `${subject} runs its job.` : `${subject} runs the job now.`
+}
+
+/** If an instance is waiting before it runs the job, says what for. */
+function noOwnerSentence() {
+  const running = NAMES.filter((name) => sim.names.includes(name))
+
+  const joining = running.find((name) => !sim.member(name).isReady)
+  if (joining !== undefined) return `${subjectFor(joining)} waits about 15 s for a cluster, then starts one.`
+
+  const isolated = running.find((name) => cutOff.has(name))
+  if (isolated !== undefined) return `${subjectFor(isolated)} waits for its peers to answer or time out.`
+
+  return 'No instance runs the job.'
+}
+
+/** Returns "It" if the sentence about the last press has just named this instance. */
+function subjectFor(name) {
+  return name === last.name ? 'It' : name
 }
