@@ -59,9 +59,23 @@ function searchWords(search) {
     `how what why when where which who is are do does can should
     i my we you it a an the to of in on for with if and or`.split(/\s+/),
   )
-  const words = search.match(/[\p{L}\p{N}_-]+/gu) ?? []
+  const contraction = /(?<=\p{L})['’]\p{L}+/gu // the "s" of "what's" would find every word that starts with it
+  const receiver = /\b(cluster|membership)[.#](?=\w)/gi // as in `cluster.join()`. Nearly every page has these words
+  const text = search.replace(contraction, '').replace(receiver, '')
+
+  const words = text.match(/[\p{L}\p{N}_-]+/gu) ?? []
   const keywords = words.filter((word) => !filler.has(word.toLowerCase()))
   return keywords.length > 0 ? keywords : words
+}
+
+/**
+ * How much a match of `word` counts in the section at the URL `id`. A method or property of `Membership` ranks high for
+ * its own name. Otherwise the generated API ranks low, because it repeats event names in every signature. Like
+ * `searchWords`, this function is sent to the browser as text.
+ */
+function searchWeight(id, word) {
+  if (id.endsWith(`/Membership.html#${word}`)) return 3
+  return id.includes('/api/') ? 0.3 : 1
 }
 
 // biome-ignore lint/style/noDefaultExport: VitePress requires it
@@ -106,8 +120,7 @@ export default defineConfig({
           searchOptions: {
             tokenize: searchWords,
             fuzzy: 0.1,
-            // The generated API repeats event names in every signature, so it ranks lower.
-            boostDocument: (id) => (id.includes('/api/') ? 0.3 : 1),
+            boostDocument: searchWeight,
           },
         },
       },
