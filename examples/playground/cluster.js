@@ -225,10 +225,10 @@ function noOwnerSentence() {
   const running = NAMES.filter((name) => sim.names.includes(name))
 
   const joining = running.find((name) => !sim.member(name).isReady)
-  if (joining !== undefined) return `${subjectFor(joining)} waits about 15 s for a cluster, then starts one.`
+  if (joining !== undefined) return `${subjectFor(joining)} waits about 15 s for its peers.`
 
   const isolated = running.find((name) => cutOff.has(name))
-  if (isolated !== undefined) return `${subjectFor(isolated)} waits for its peers to answer or time out.`
+  if (isolated !== undefined) return `${subjectFor(isolated)} waits for peers to time out.`
 
   return 'No instance runs the job.'
 }

@@ -108,7 +108,7 @@ function cardStatus(name) {
   if (!sim.names.includes(name)) return { style: 'killed', text: 'killed' }
 
   const membership = sim.member(name)
-  if (!membership.isReady) return { style: '', text: 'looking for peers' }
+  if (!membership.isReady) return { style: '', text: 'seeking peers' }
   if (cutOff.has(name)) return { style: '', text: 'cut off, waiting' }
 
   const seen = membership.members({ state: 'alive' }).length - 1
