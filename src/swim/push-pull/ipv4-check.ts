@@ -5,10 +5,10 @@
 //
 //   TCP ping over IPv4 ─► no connection ─► ping over IPv6 ─► ack ─► warning
 import { Address, isIpv4, whyOutside } from '../../wire/address.ts'
+import { encodeSwimMessage } from '../../wire/messages/swim-messages.ts'
 import type { PushPullMember } from '../../wire/types.ts'
 import { awaitAck } from '../failure-detector/awaited-acks.ts'
 import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
-import { pingUntilAck } from '../failure-detector/ping-until-ack.ts'
 import { hasAccepted } from '../members/member.ts'
 import { ONLY_IPV6_SEEDS } from '../network-advice.ts'
 import { addressOf, isConnected } from '../state.ts'
@@ -51,9 +51,14 @@ export function checkIpv4OfSender(state: PushPullState, records: readonly PushPu
   pingOverTcp(state, name, advertised, seqNo, options.tcpTimeoutMs)
 }
 
-/** The sender may have exited right after its push/pull, so we warn only if it still acks over IPv6. */
+/** The sender may have exited right after its push/pull, so we warn only if its IPv6 address still acks. */
 function warnIfRunning(state: PushPullState, name: string, advertised: Address, overIpv6: Address): void {
   const problem = `${name} responds over IPv6, but not at ${advertised.key}, which it advertises`
   const acked = (): void => state.delegate.warn('member-unreachable', `${problem}. ${ONLY_IPV6_SEEDS}`)
-  pingUntilAck(state, { name, to: overIpv6, pausesMs: [state.options.probeTimeoutMs], acked })
+  const seqNo = awaitAck(state, { acked }, state.now + state.options.probeTimeoutMs)
+
+  // With a source, the ack would go to our advertised address, which may be IPv4 too. And with its name in the ping,
+  // the sender would conclude that peers can reach the address that it advertises.
+  const ping = encodeSwimMessage({ type: 'ping', seqNo, node: '', sourceAddr: null, sourcePort: 0, sourceNode: '' })
+  state.outbox.push({ kind: 'packet', to: overIpv6, parts: [ping], crc: false })
 }

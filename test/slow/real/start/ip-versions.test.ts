@@ -243,9 +243,13 @@ function advertises(machines: () => readonly Machine[], expected: RegExp, setups
 }
 
 function warnsToListOnlyIpv6(machines: () => readonly Machine[], title: string, setup: DeploySetup): void {
-  it(`a warning says to list only IPv6 seeds if ${title}`, async () => {
+  const check = async (): Promise<void> => {
     await using deploy = await Deploy.start(machines(), setup, 'in turn')
     const warnings = async (): Promise<string> => (await deploy.reports()).flatMap(({ warnings }) => warnings).join()
     await until('a member has warned', async () => /list only IPv6 seeds/.test(await warnings()), { limitMs: 15_000 })
+  }
+
+  it(`a warning says to list only IPv6 seeds if ${title}`, async () => {
+    await Promise.all(Array.from({ length: DEPLOYS }, check))
   })
 }

@@ -75,8 +75,12 @@ function warningsAfterCheck(bench: Bench, { isRunning }: { isRunning: boolean })
 
   const overIpv6 = bench.packets().filter(({ to }) => `${to}` === OVER_IPV6.key)
   for (const message of overIpv6.flatMap(({ messages }) => messages)) {
-    if (isRunning && message.type === 'ping')
-      bench.receiveFrom(OVER_IPV6, { type: 'ack', seqNo: message.seqNo, payload: null })
+    if (message.type !== 'ping') continue
+    assert.equal(message.node, '', 'the sender would count itself as reachable')
+
+    // The ack would go to any source address in the ping, and ours is IPv4.
+    const arrives = isRunning && message.sourceAddr === null
+    if (arrives) bench.receiveFrom(OVER_IPV6, { type: 'ack', seqNo: message.seqNo, payload: null })
   }
 
   bench.advanceTo(bench.now + bench.options.probeIntervalMs)
