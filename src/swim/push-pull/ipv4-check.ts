@@ -57,8 +57,8 @@ function warnIfRunning(state: PushPullState, name: string, advertised: Address, 
   const acked = (): void => state.delegate.warn('member-unreachable', `${problem}. ${ONLY_IPV6_SEEDS}`)
   const seqNo = awaitAck(state, { acked }, state.now + state.options.probeTimeoutMs)
 
-  // With a source, the ack would go to our advertised address, which may be IPv4 too. And with its name in the ping,
-  // the sender would conclude that peers can reach the address that it advertises.
+  // A normal ping asks for the ack at our advertised address, which may be IPv4 too, so we leave that address out. We
+  // also leave out the peer's name, because a named ping would make it believe that its advertised address works.
   const ping = encodeSwimMessage({ type: 'ping', seqNo, node: '', sourceAddr: null, sourcePort: 0, sourceNode: '' })
   state.outbox.push({ kind: 'packet', to: overIpv6, parts: [ping], crc: false })
 }
