@@ -1,6 +1,6 @@
 // Chooses the address that this member advertises to its peers (serf-behaviour §3, steps 4 and 5), and the address
 // ranges that it accepts peers from. If neither `advertise` nor `bind` names the address to advertise, the `Host` picks
-// one. If the `Host` picks wrongly, a connection with a peer can correct the address (swim/self/own-address.ts).
+// one. If the `Host` picks wrongly, a connection with a peer can correct the address (swim/address/own-address.ts).
 import { TransportError } from '../../base/errors.ts'
 import type { Host } from '../../driver/host.ts'
 import { type Cidr, formatIp, isWildcard, kindOf, NOT_PUBLIC, shortestIp } from '../../wire/address.ts'

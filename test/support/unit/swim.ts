@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { NO_BYTES, utf8 } from '../../../src/base/bytes.ts'
 import type { WarningCode } from '../../../src/base/errors.ts'
 import { Random } from '../../../src/base/random.ts'
+import { SeedAddresses } from '../../../src/swim/address/seed-addresses.ts'
 import type { SwimDelegate } from '../../../src/swim/delegate.ts'
 import type { BroadcastQueue } from '../../../src/swim/dissemination/broadcast-queue.ts'
 import { packetSpace, takeBroadcasts } from '../../../src/swim/dissemination/gossip.ts'
 import type { MemberRecord } from '../../../src/swim/members/member.ts'
 import { PROFILES, type SwimSettings } from '../../../src/swim/options.ts'
 import { type Effect, Outbox } from '../../../src/swim/outbox.ts'
-import { SeedAddresses } from '../../../src/swim/self/seed-addresses.ts'
 import { Swim } from '../../../src/swim/swim.ts'
 import { Address, formatIp, parseAddress, parseCidr, parseIp } from '../../../src/wire/address.ts'
 import {
@@ -295,7 +295,7 @@ export class Bench {
       isAuthenticated,
       packetOverheadBytes,
       allowedCidrs,
-      isOwnIp: ownIps && ((ip) => ownIps.includes(formatIp(ip))),
+      listensAt: ownIps && ((ip) => ownIps.includes(formatIp(ip))),
       ...setupParts,
     })
     this.userQueue = this.swim.addQueue()

@@ -13,7 +13,7 @@ import { hasAccepted } from '../members/member.ts'
 import { ONLY_IPV6_SEEDS } from '../network-advice.ts'
 import { addressOf, isConnected } from '../state.ts'
 import { isIpv4Peer, senderOf } from './ip-version.ts'
-import type { PushPullState } from './state.ts'
+import type { AddressState } from './state.ts'
 
 /** How long the machine has to accept the connection. That's enough for TCP to repeat a lost SYN. */
 const WAIT_INTERVALS = 2
@@ -26,7 +26,7 @@ const MAX_OPEN_REQUESTS = 16
  * @param records the members in the push/pull
  * @param remote the other end of the connection
  */
-export function checkIpv4OfSender(state: PushPullState, records: readonly PushPullMember[], remote: Address): void {
+export function checkIpv4OfSender(state: AddressState, records: readonly PushPullMember[], remote: Address): void {
   const { members, requests, options, allowedCidrs, now: startedAt } = state
   if (isIpv4(remote.ip) || !state.seeds().hasVersion(4)) return
   if (!options.tcpPings || requests.size >= MAX_OPEN_REQUESTS) return
@@ -52,7 +52,7 @@ export function checkIpv4OfSender(state: PushPullState, records: readonly PushPu
 }
 
 /** The sender may have exited right after its push/pull, so we warn only if its IPv6 address still acks. */
-function warnIfRunning(state: PushPullState, name: string, advertised: Address, overIpv6: Address): void {
+function warnIfRunning(state: AddressState, name: string, advertised: Address, overIpv6: Address): void {
   const problem = `${name} responds over IPv6, but not at ${advertised.key}, which it advertises`
   const acked = (): void => state.delegate.warn('member-unreachable', `${problem}. ${ONLY_IPV6_SEEDS}`)
   const seqNo = awaitAck(state, { acked }, state.now + state.options.probeTimeoutMs)

@@ -1,5 +1,5 @@
 // Keeps chance from picking the IP version. A new member advertises the local address of its first connection
-// (self/own-address.ts), and if the seeds have both versions, either can come first. So if the first response comes
+// (own-address.ts), and if the seeds have both versions, either can come first. So if the first response comes
 // over IPv6, we give IPv4 a chance before we handle that response. The first matching row wins:
 //
 //   a member in the response has a seed's IPv4 address         ping it there over TCP, and wait for the ack
@@ -21,9 +21,9 @@ import { type PushPullMember, WireState } from '../../wire/types.ts'
 import { awaitAck } from '../failure-detector/awaited-acks.ts'
 import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
 import { isRollcall } from '../members/member.ts'
-import { wouldLeaveIpv4 } from '../self/own-address.ts'
 import { addressOf, isConnected, nextSeqNo } from '../state.ts'
-import type { PushPullState } from './state.ts'
+import { wouldLeaveIpv4 } from './own-address.ts'
+import type { AddressState } from './state.ts'
 
 /**
  * Calls `proceed` once we may handle the response to a push/pull, which is normally immediately.
@@ -31,7 +31,7 @@ import type { PushPullState } from './state.ts'
  * @param localIp the address of this member on the connection
  */
 export function tryIpv4First(
-  state: PushPullState,
+  state: AddressState,
   records: readonly PushPullMember[],
   localIp: Uint8Array | undefined,
   proceed: () => void,
@@ -57,13 +57,13 @@ export function senderOf(records: readonly PushPullMember[]): PushPullMember | u
 }
 
 /** Whether the record lists another member as alive, at an IPv4 address. */
-export function isIpv4Peer({ self }: PushPullState, record: PushPullMember): boolean {
+export function isIpv4Peer({ self }: AddressState, record: PushPullMember): boolean {
   return record.state === WireState.alive && record.name !== self.name && isIpv4(record.addr)
 }
 
 /** Pings a seed over TCP, and calls `proceed` when it has acked, or we give up. */
 function pingSeed(
-  state: PushPullState,
+  state: AddressState,
   seed: PushPullMember,
   { isSender }: { readonly isSender: boolean },
   proceed: () => void,
@@ -91,7 +91,7 @@ function pingSeed(
  * The sender may be behind a load balancer, or may have guessed the wrong network, so we don't know which IPv4 seed is
  * the sender's. But the join is contacting those seeds too, and if one responds meanwhile, its connection decides.
  */
-function waitForIpv4Seeds(state: PushPullState, proceed: () => void): void {
+function waitForIpv4Seeds(state: AddressState, proceed: () => void): void {
   // We send no ping, so this wait always ends with `missed`.
   awaitAck(state, { acked: proceed, missed: proceed }, state.now + state.options.probeTimeoutMs)
 }

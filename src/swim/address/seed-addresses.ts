@@ -1,5 +1,5 @@
 // The addresses that a group of seeds leads to. They show which IP versions the user wants members to use
-// (push-pull/ip-version.ts). Each round of the join resolves the seeds again, and adds what it finds.
+// (ip-version.ts). Each round of the join resolves the seeds again, and adds what it finds.
 import { type Address, isIpv4, kindOf } from '../../wire/address.ts'
 
 type IpVersion = 4 | 6
