@@ -20,9 +20,9 @@ import { isIpv4 } from '../../wire/address.ts'
 import { type PushPullMember, WireState } from '../../wire/types.ts'
 import { awaitAck } from '../failure-detector/awaited-acks.ts'
 import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
-import { isRollcall } from '../members/member.ts'
 import { addressOf, isConnected, nextSeqNo } from '../state.ts'
 import { wouldLeaveIpv4 } from './own-address.ts'
+import { senderOf } from './sender.ts'
 import type { AddressState } from './state.ts'
 
 /**
@@ -49,11 +49,6 @@ export function tryIpv4First(
   if (seed !== undefined) pingSeed(state, seed, { isSender: seed === sender }, proceed)
   else if (hasIpv4Sender && seeds.hasVersion(4)) waitForIpv4Seeds(state, proceed)
   else proceed()
-}
-
-/** A rollcall member puts its own record first. But if the push/pull may be a Serf agent's, the order is random. */
-export function senderOf(records: readonly PushPullMember[]): PushPullMember | undefined {
-  return records.every(isRollcall) ? records[0] : undefined
 }
 
 /** Whether the record lists another member as alive, at an IPv4 address. */

@@ -12,7 +12,8 @@ import { pingOverTcp } from '../failure-detector/indirect-ping.ts'
 import { hasAccepted } from '../members/member.ts'
 import { ONLY_IPV6_SEEDS } from '../network-advice.ts'
 import { addressOf, isConnected } from '../state.ts'
-import { isIpv4Peer, senderOf } from './ip-version.ts'
+import { isIpv4Peer } from './ip-version.ts'
+import { senderOf } from './sender.ts'
 import type { AddressState } from './state.ts'
 
 /** How long the machine has to accept the connection. That's enough for TCP to repeat a lost SYN. */

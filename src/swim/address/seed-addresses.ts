@@ -1,5 +1,6 @@
-// The addresses that a group of seeds leads to. They show which IP versions the user wants members to use
-// (ip-version.ts). Each round of the join resolves the seeds again, and adds what it finds.
+// The addresses that a group of seeds leads to. They show which IP versions (ip-version.ts) and which network
+// (loopback.ts) the user wants members to use. Each round of the join resolves the seeds again, and adds what it
+// finds.
 import { type Address, isIpv4, kindOf } from '../../wire/address.ts'
 
 type IpVersion = 4 | 6
@@ -10,6 +11,10 @@ interface Round {
 }
 
 export class SeedAddresses {
+  /** This machine's address on the route to the other machines, if a round has found one (rounds/seed-route.ts). */
+  sourceIp: Uint8Array | undefined
+  /** True once a round has tried to resolve each seed, and has looked up that route if it needs one. */
+  isResolved = false
   /** The previous round still counts, because the latest one may be waiting for DNS. */
   #rounds: readonly [latest: Round, previous: Round] = [emptyRound(), emptyRound()]
 
