@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { temporaryFolder } from '../../../support/folders.ts'
+import { Deploy, type DeploySetup, PORTS_PER_DEPLOY } from '../../../support/machines/deploy.ts'
+import { type Machine, type MachineSetup, type Machines, startMachines } from '../../../support/machines/machines.ts'
 import { lacksNamespaces } from '../../../support/netns.ts'
 import { until } from '../../../support/until.ts'
-import { Deploy, type DeploySetup, PORTS_PER_DEPLOY } from '../support/deploy.ts'
-import { type Machine, type MachineSetup, type Machines, startMachines } from '../support/machines.ts'
 
 const DEPLOYS = 4
 const skip = process.env.CI === 'true' ? undefined : await lacksNamespaces()
