@@ -1,5 +1,5 @@
 // `npm run soak` runs the fuzzer, the explorer and churn for about half an hour, before a release. Each part has its
-// own process and time limit, and prints the command that repeats it.
+// own process and time limit, and prints the command that repeats it. The part `layouts` needs Linux and root.
 //
 //   npm run soak -- --seed 7      with this seed instead of a new one
 import { spawn } from 'node:child_process'
@@ -17,8 +17,9 @@ interface Part {
 }
 
 /**
- * The lanes run side by side, and the parts of each in turn. The two parts with real sockets share a lane, because
- * members keep dialing the port of a killed peer, and the other part could have started a member there.
+ * The lanes run side by side, and the parts of each in turn. `fuzz` and `churn` share a lane, because members keep
+ * dialing the port of a killed peer, and the other part could have started a member there. `layouts` has networks of
+ * its own. It comes first in its lane, so that you learn right away if it can't create them.
  */
 const LANES: readonly (readonly Part[])[] = [
   [
@@ -29,7 +30,10 @@ const LANES: readonly (readonly Part[])[] = [
     { name: 'operations', command: 'test/explore/main.ts --operations --seeds 1000', limitMinutes: 25 },
     { name: 'single-losses', command: 'test/explore/main.ts --single-losses --seeds 8', limitMinutes: 35 },
   ],
-  [{ name: 'explore', command: 'test/explore/main.ts --minutes 25', limitMinutes: 35 }],
+  [
+    { name: 'layouts', command: 'test/explore/main.ts --layouts --minutes 4', limitMinutes: 10 },
+    { name: 'explore', command: 'test/explore/main.ts --minutes 20', limitMinutes: 30 },
+  ],
 ]
 
 const { seed } = parseArgs({ options: { seed: { type: 'string', default: `${randomInt(1_000_000_000)}` } } }).values
