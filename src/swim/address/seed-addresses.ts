@@ -13,8 +13,8 @@ interface Round {
 export class SeedAddresses {
   /** This machine's address on the route to the other machines, if a round has found one (rounds/seed-route.ts). */
   sourceIp: Uint8Array | undefined
-  /** True once a round has tried to resolve each seed, and has looked up that route if it needs one. */
-  isResolved = false
+  /** True from the start of a round until that round has resolved its seeds and started all its contacts. */
+  isResolving = false
   /** The previous round still counts, because the latest one may be waiting for DNS. */
   #rounds: readonly [latest: Round, previous: Round] = [emptyRound(), emptyRound()]
 

@@ -31,15 +31,21 @@ describe('D-81: a member whose first connection uses loopback', () => {
     assert.equal(hostAfterResponse(member(), [NEIGHBOR]), GUESS)
   })
 
-  it("takes a lone neighbor's address only while it's still resolving its own seeds", () => {
-    assert.equal(hostAfterRequest(member({ isResolved: false }), [NEIGHBOR]), NEIGHBORS)
+  it("takes a lone neighbor's address only if that calls while it's resolving its own seeds", () => {
+    assert.equal(hostAfterRequest(member({ isResolving: true }), [NEIGHBOR]), NEIGHBORS)
     assert.equal(hostAfterRequest(member(), [NEIGHBOR]), GUESS)
+    assert.equal(hostAfterResponse(member({ isResolving: true }), [NEIGHBOR]), GUESS)
+  })
+
+  it("doesn't take a neighbor's virtual IP in the network of its own guess", () => {
+    const bench = member({ ownIps: [GUESS, '10.0.0.200'] })
+    assert.equal(hostAfterResponse(bench, [{ ...NEIGHBOR, addr: ip('10.0.0.200') }, ELSEWHERE]), GUESS)
   })
 
   it("doesn't take the address of a Serf agent, or of a sender that may be behind a proxy", () => {
-    const sandbox = { isResolved: false, ownIps: [GUESS, NEIGHBORS, '0.0.0.0'] }
+    const sandbox = { isResolving: true, ownIps: [GUESS, NEIGHBORS, '0.0.0.0'] }
     assert.equal(hostAfterRequest(member(sandbox), [NEIGHBOR]), GUESS)
-    assert.equal(hostAfterRequest(member({ isResolved: false }), [{ ...NEIGHBOR, vsn: AGENT_VERSIONS }]), GUESS)
+    assert.equal(hostAfterRequest(member({ isResolving: true }), [{ ...NEIGHBOR, vsn: AGENT_VERSIONS }]), GUESS)
     assert.equal(hostAfterResponse(member(), [{ ...ELSEWHERE, addr: ip('10.7.0.2') }]), GUESS)
   })
 
@@ -55,9 +61,9 @@ describe('D-81: a member whose first connection uses loopback', () => {
   })
 })
 
-function member({ route = '', isResolved = true, ownIps = [GUESS, NEIGHBORS, ROUTED] } = {}): Bench {
+function member({ route = '', isResolving = false, ownIps = [GUESS, NEIGHBORS, ROUTED] } = {}): Bench {
   const bench = new Bench({ ownIps })
-  const seeds = Object.assign(new SeedAddresses(), { sourceIp: parseIp(route), isResolved })
+  const seeds = Object.assign(new SeedAddresses(), { sourceIp: parseIp(route), isResolving })
   bench.swim.useSeeds(() => seeds)
   return bench
 }
