@@ -51,3 +51,21 @@ it('numeric keys reserve no memory for the numbers below them, wherever they com
   assert.deepEqual(rows[0], { a: 1, 1000: 1 })
   assert.ok(bytesEach < 1000, `${bytesEach} bytes`)
 })
+
+for (const width of [16, 17, 20, 30, 100]) {
+  it(`a row of ${width} numbers takes little memory for each`, async () => {
+    // We pack the rows by hand. If this process had built such an object, V8 would reuse its layout for the decoder's.
+    const columns = Array.from({ length: width }, (_, index) => [
+      0xa7,
+      ...Buffer.from(`${width}_${index}`.padStart(7, 'c')),
+      1,
+    ])
+    const row = [0xde, 0, width, ...columns.flat()]
+    const packed = Uint8Array.from([0xdc, 0x02, 0, ...Array.from({ length: 512 }, () => row).flat()])
+
+    const before = await measureHeap()
+    const batches = Array.from({ length: 10 }, () => unpack(packed) as object[])
+    const bytesEach = ((await measureHeap()).heapBytes - before.heapBytes) / (batches.flat().length * width)
+    assert.ok(bytesEach < 25, `${bytesEach} bytes`)
+  })
+}
