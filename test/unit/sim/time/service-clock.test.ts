@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import type { SimHost } from '../../../../src/sim/host.ts'
 import { Simulation } from '../../../../src/sim/simulation.ts'
 import { ServiceClock } from '../../../../src/sim/time/service-clock.ts'
+import { measureHeap } from '../../../support/heap.ts'
 
 function fixture(): {
   simulation: Simulation
@@ -78,6 +79,36 @@ describe('sim/service-clock', () => {
     await simulation.run(100)
     assert.deepEqual(log, ['10 again', '55 again', '65 again'])
   })
+
+  const waysToSetTimer: Record<string, (clock: ServiceClock, next: () => void) => () => void> = {
+    after: (clock, next) => clock.after(10, next),
+    wakeAt: (clock, next) => clock.wakeAt(clock.now() + 10, next),
+    every: (clock, next) => clock.every(10, next),
+  }
+  for (const [name, setTimer] of Object.entries(waysToSetTimer)) {
+    it(`a chain of timers from ${name} keeps no earlier ones in memory, and still names the pending call`, async () => {
+      const { simulation, clock } = fixture()
+      let cancel = (): void => {}
+      let first: WeakRef<object> | undefined
+      const poll = (): void => {
+        const next = (): void => poll()
+        first ??= new WeakRef(next)
+        cancel()
+        cancel = setTimer(clock, next)
+      }
+      poll()
+      await simulation.run(100)
+
+      await measureHeap() // collects the garbage
+      assert.equal(first?.deref(), undefined)
+      assert.match(
+        clock.describePendingCalls().join('\n'),
+        new RegExp(`^clock\\.${name}\\(\\d+\\) at .*service-clock.test.ts.*$`),
+      )
+      cancel()
+      assert.deepEqual(clock.describePendingCalls(), [])
+    })
+  }
 
   it('rejects invalid times', () => {
     const { clock } = fixture()
