@@ -31,17 +31,19 @@ const MAX_LISTED = 10
 /** The `readOptions` rules for `KeyringOptions`. */
 const OPTION_RULES = { relayFactor: optional(wholeNumber(0, 255), 0) }
 
+const BUSY_ADVICE = 'A member that misses the deadline may only be busy, so retry once it has caught up'
+
 const DEAD_ADVICE =
-  "Retry when it's back, or call forceLeave(name) if it has stopped for good. After 10 minutes, a dead member is skipped, and then needs the new key by hand"
+  'If a peer is dead, wait for it, or call forceLeave(name) if it has stopped for good. After 10 minutes, a dead member is skipped, and then needs the new key by hand'
 
 /** Appended to the error message if we've sent a keyring change, and a member hasn't responded. */
-const PARTLY_CHANGED = `. The others have made the change. ${DEAD_ADVICE}`
+const PARTLY_CHANGED = 'The others have made the change'
 
 /**
  * Appended to the error message if we refuse a `use` or `remove`. Before such a change, we ask all members for their
  * keys (`#checkNoLockout`). This text is used if a member doesn't respond, or reports a recently dead member.
  */
-const NOTHING_CHANGED = `. Nothing was changed, because it could lock a member out. ${DEAD_ADVICE}`
+const NOTHING_CHANGED = 'Nothing was changed, because it could lock a member out'
 
 /** The options for the methods of `cluster.keyring`. */
 export interface KeyringOptions {
@@ -190,7 +192,7 @@ export class Keyring {
     const { relayFactor } = readOptions(options, OPTION_RULES)
     return this.#inOrder(async () => {
       const { result } = await this.#requestAll('list', NO_KEY, { relayFactor, withDead: false })
-      throwUnlessAllConfirmed(result)
+      this.#throwUnlessAllConfirmed(result)
       return result
     })
   }
@@ -206,7 +208,7 @@ export class Keyring {
       if (checkFirst) await this.#checkNoLockout(change, bytes, relayFactor)
 
       const { result } = await this.#requestAll(change, bytes, { relayFactor, withDead: true })
-      throwUnlessAllConfirmed(result, PARTLY_CHANGED)
+      this.#throwUnlessAllConfirmed(result, PARTLY_CHANGED)
       return result
     })
   }
@@ -229,7 +231,7 @@ export class Keyring {
     const { confirmations, result: listed } = await this.#requestAll('list', wanted, { relayFactor, withDead: true })
     // The caller hasn't asked for the secret keys, so the `result` of an error doesn't have them.
     const result = Object.assign(new KeyringResponses(), listed)
-    throwUnlessAllConfirmed(result, NOTHING_CHANGED)
+    this.#throwUnlessAllConfirmed(result, NOTHING_CHANGED)
 
     const key = formatKey(bytes)
     for (const lockout of change === 'use' ? [LOCKOUT_BY_USE, POSSIBLE_LOCKOUT_BY_USE] : [LOCKOUT_BY_REMOVE]) {
@@ -245,7 +247,7 @@ export class Keyring {
     // members in the `message` of its response. If any response lists a dead member, we refuse the change.
     for (const [name, message] of result.messages) {
       if (message.startsWith(RECENTLY_DEAD)) {
-        throw new KeyringError(`${name} lists as ${message}${NOTHING_CHANGED}`, result)
+        throw new KeyringError(`${name} lists as ${message}. ${NOTHING_CHANGED}. ${DEAD_ADVICE}`, result)
       }
     }
   }
@@ -275,6 +277,29 @@ export class Keyring {
     }
 
     return summarize(expected, responses)
+  }
+
+  /**
+   * @param outcome what has become of a change if no member has refused, but some haven't responded
+   * @throws KeyringError if a member has refused or hasn't responded
+   */
+  #throwUnlessAllConfirmed(result: KeyringResult, outcome?: string): void {
+    const { members, responded, errors, missing } = result
+    if (errors.size > 0) {
+      const reasons = [...errors].map(([name, message]) => `${name}: ${message || 'no reason given'}`)
+      throw new KeyringError(`${errors.size}/${members} members refused: ${listNames(reasons)}`, result)
+    }
+    if (missing.length === 0) return
+
+    // This member can miss the deadline too, because writing its keyring file takes several turns of the event loop.
+    const localName = this.#requests.localName()
+    const names = missing.map((name) => (name === localName ? `${name} (this member)` : name))
+    const isPeerMissing = missing.some((name) => name !== localName)
+
+    const sentences = [`${responded}/${members} members responded, but not ${listNames(names)}`]
+    if (outcome !== undefined) sentences.push(outcome, BUSY_ADVICE)
+    if (outcome !== undefined && isPeerMissing) sentences.push(DEAD_ADVICE)
+    throw new KeyringError(sentences.join('. '), result)
   }
 }
 
@@ -319,6 +344,7 @@ interface KeyRequests {
    * @throws ClosedError or OptionsError if keys can't be listed or changed
    */
   expected(withDead: boolean): readonly string[]
+  localName(): string
 }
 
 /** One member's response to a key query, still encoded. */
@@ -331,6 +357,7 @@ export interface KeyResponse {
 export function keyringOf(context: Context): Keyring {
   return new Keyring({
     request: (operation, payload, relayFactor) => sendKeyQuery(context.driver, operation, payload, relayFactor),
+    localName: () => context.started().local.name,
     expected(withDead) {
       const serf = context.started()
       const present = serf.presentMembers()
@@ -442,23 +469,6 @@ function refusal(message: string): SerfKeyResponse {
 
 function increment(counts: Map<string, number>, key: string): void {
   counts.set(key, (counts.get(key) ?? 0) + 1)
-}
-
-/**
- * @param adviceIfMissing appended to the error message if no member has refused, but some haven't responded
- * @throws KeyringError if a member has refused or hasn't responded
- */
-function throwUnlessAllConfirmed(result: KeyringResult, adviceIfMissing = ''): void {
-  const { members, responded, errors, missing } = result
-  if (errors.size > 0) {
-    const reasons = [...errors].map(([name, message]) => `${name}: ${message || 'no reason given'}`)
-    throw new KeyringError(`${errors.size}/${members} members refused: ${listNames(reasons)}`, result)
-  }
-
-  if (missing.length > 0) {
-    const problem = `${responded}/${members} members responded, but not ${listNames(missing)}`
-    throw new KeyringError(`${problem}${adviceIfMissing}`, result)
-  }
 }
 
 function listNames(names: readonly string[]): string {

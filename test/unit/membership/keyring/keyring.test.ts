@@ -28,6 +28,7 @@ function setUp(responses: Readonly<Record<string, readonly KeyResponse[]>> = {})
   const requests: string[] = []
   const keys = new Keyring({
     expected: () => MEMBERS,
+    localName: () => 'us',
     request: async (operation, payload, relayFactor) => {
       const request = decodeSerfMessage(payload)
       assert.ok(request.type === 'key-request')
@@ -71,6 +72,7 @@ describe('membership.keyring', () => {
       let requests = 0
       const keys = new Keyring({
         expected: () => (requests >= goneAfter ? ['us', 'm-2'] : MEMBERS),
+        localName: () => 'us',
         request: async () => {
           requests++
           return ['us', 'm-2'].map((from) => ({ from, payload: response() }))
@@ -111,6 +113,15 @@ describe('membership.keyring', () => {
     assert.deepEqual([result.members, result.responded, result.missing], [3, 2, ['m-3']])
   })
 
+  it('says that a member may only be busy, and advises forceLeave only if a peer is missing', async () => {
+    const messageIfOnly = async (...names: string[]): Promise<string> => {
+      const { keys } = setUp({ install: names.map((from) => ({ from, payload: response() })) })
+      return (await errorOf(keys.install(K1))).message
+    }
+    assert.match(await messageIfOnly('m-2', 'm-3'), /but not us \(this member\)\. .*may only be busy[^.]*$/)
+    assert.match(await messageIfOnly('m-2'), /but not us \(this member\), m-3\. .*only be busy.*If a peer .*forceLeave/)
+  })
+
   it('rejects if members do not respond', async () => {
     const { keys } = setUp({ install: [{ from: 'us', payload: response() }] })
     const { message, result } = await errorOf(keys.install(K1))
@@ -122,6 +133,7 @@ describe('membership.keyring', () => {
     let round = 0
     const keys = new Keyring({
       expected: () => MEMBERS,
+      localName: () => 'us',
       request: async () => {
         round++
         const refusal = response({ result: false, message: 'not yet' })
@@ -203,6 +215,7 @@ describe('concurrent calls', () => {
     const open: (() => void)[] = []
     const keys = new Keyring({
       expected: () => MEMBERS,
+      localName: () => 'us',
       request: (operation) => {
         log.push(operation)
         return new Promise((resolve) => {
