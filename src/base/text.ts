@@ -41,6 +41,12 @@ export function printableJson(value: object): string {
   return JSON.stringify(value).replace(UNPRINTABLE, escaped)
 }
 
+/** Formats a duration for a message, such as `300 ms`, `1.5 s` or `42 s`. Only 0 comes out as 0. */
+export function duration(ms: number): string {
+  if (ms <= 999) return `${Math.ceil(ms)} ms`
+  return ms < 10_000 ? `${Math.round(ms / 100) / 10} s` : `${Math.round(ms / 1000)} s`
+}
+
 export function isInQuotes(text: string): boolean {
   return IN_QUOTES.test(text)
 }

@@ -50,7 +50,7 @@ it('logs each start, and each exit with the cause of its abort', async () => {
       },
     ],
     [
-      'this process was paused for 5 s',
+      'this process was paused for 4.8 s',
       async () => {
         cluster.pause('m-1')
         await cluster.run(5000)

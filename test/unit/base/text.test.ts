@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { containsSecretKey, mayContainSecretKey, printable, truncated } from '../../../src/base/text.ts'
+import { containsSecretKey, duration, mayContainSecretKey, printable, truncated } from '../../../src/base/text.ts'
 
 describe('printable()', () => {
   it('does not change printable text in any script', () => {
@@ -36,4 +36,9 @@ it("paths and hostnames aren't taken for secret keys", () => {
     assert.ok(!mayContainSecretKey(text), text)
   }
   assert.ok(!containsSecretKey(`/${'a'.repeat(31)}`))
+})
+
+it('duration() never rounds a short time to 0, and keeps a decimal below 10 seconds', () => {
+  const texts = [0.2, 299.9, 999.5, 1000, 1500, 9990, 42_400].map(duration)
+  assert.deepEqual(texts, ['1 ms', '300 ms', '1 s', '1 s', '1.5 s', '10 s', '42 s'])
 })
