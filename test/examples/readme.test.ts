@@ -54,8 +54,7 @@ test('the first program prints what the README shows', { timeout: 300_000 }, asy
 test('the snippets print the peers, the report and the uptimes, once they are added', {
   timeout: 300_000,
 }, async (t) => {
-  const snippets = page.matchAll(/```ts check continues\n(.*?)```/gs).map(([, snippet]) => snippet)
-  const start = await saved(t, [program, ...snippets].join('\n'))
+  const start = await saved(t, withSnippets())
   let printed = ''
   for (const child of [await start(), await start()]) child.stdout.on('data', (text) => (printed += text))
 
@@ -64,3 +63,28 @@ test('the snippets print the peers, the report and the uptimes, once they are ad
   while (!expected.every((line) => line.test(printed)) && performance.now() < endsAt) await sleep(100)
   for (const line of expected) assert.match(printed, line)
 })
+
+test('three processes that start together print no error', { timeout: 300_000 }, async (t) => {
+  for (const round of [1, 2, 3]) {
+    await t.test(`round ${round}`, async (t) => {
+      const start = await saved(t, `${withSnippets()}\nconsole.log('done')`)
+      const children = await Promise.all([start(), start(), start()])
+      for (const child of children) {
+        for await (const line of createInterface(child.stdout)) {
+          if (line === 'done') break
+          assert.doesNotMatch(line, /Error/)
+        }
+      }
+    })
+  }
+})
+
+/** Returns the first program, with each snippet where the paragraph before it says: above `join`, or at the end. */
+function withSnippets(): string {
+  let source = program
+  for (const [, paragraph = '', snippet] of page.matchAll(/^([^\n]*)\n\n```ts check continues\n(.*?)```/gms)) {
+    if (paragraph.includes('above the `join` line')) source = source.replace(/^(?=await cluster\.join)/m, `${snippet}`)
+    else source += snippet
+  }
+  return source
+}
