@@ -73,7 +73,7 @@ it('a write that was retried with another member can be handled after the next o
 })
 
 describe('a read from an owner that hangs', () => {
-  const code = codeIn('guide/messaging.md#Follow a key to its new owner', 'ts', {
+  const code = codeIn('recipes/following-a-key.md', 'ts', {
     "import type { Membership } from 'rollcall'": '',
   })
   const read = new Function(`${stripTypeScriptTypes(code)}; return read`)()
