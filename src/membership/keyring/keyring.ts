@@ -31,16 +31,16 @@ const MAX_LISTED = 10
 /** The `readOptions` rules for `KeyringOptions`. */
 const OPTION_RULES = { relayFactor: optional(wholeNumber(0, 255), 0) }
 
-const BUSY_ADVICE = 'A member that misses the deadline may only be busy, so retry once it has caught up'
+const BUSY_ADVICE = "A member that doesn't respond in time may only be busy, so retry once it has caught up"
 
 const DEAD_ADVICE =
   'If a peer is dead, wait for it, or call forceLeave(name) if it has stopped for good. After 10 minutes, a dead member is skipped, and then needs the new key by hand'
 
-/** Appended to the error message if we've sent a keyring change, and a member hasn't responded. */
+/** Part of the error message if we've sent a keyring change, and a member hasn't responded. */
 const PARTLY_CHANGED = 'The others have made the change'
 
 /**
- * Appended to the error message if we refuse a `use` or `remove`. Before such a change, we ask all members for their
+ * Part of the error message if we refuse a `use` or `remove`. Before such a change, we ask all members for their
  * keys (`#checkNoLockout`). This text is used if a member doesn't respond, or reports a recently dead member.
  */
 const NOTHING_CHANGED = 'Nothing was changed, because it could lock a member out'
@@ -280,7 +280,7 @@ export class Keyring {
   }
 
   /**
-   * @param outcome what has become of a change if no member has refused, but some haven't responded
+   * @param outcome for the message about missing members: whether the others have made a change. Absent for a `list`
    * @throws KeyringError if a member has refused or hasn't responded
    */
   #throwUnlessAllConfirmed(result: KeyringResult, outcome?: string): void {
@@ -291,13 +291,14 @@ export class Keyring {
     }
     if (missing.length === 0) return
 
-    // This member can miss the deadline too, because writing its keyring file takes several turns of the event loop.
+    // This member can be too late itself, because writing its keyring file takes several turns of the event loop.
     const localName = this.#requests.localName()
     const names = missing.map((name) => (name === localName ? `${name} (this member)` : name))
     const isPeerMissing = missing.some((name) => name !== localName)
 
     const sentences = [`${responded}/${members} members responded, but not ${listNames(names)}`]
-    if (outcome !== undefined) sentences.push(outcome, BUSY_ADVICE)
+    if (outcome !== undefined) sentences.push(outcome)
+    sentences.push(BUSY_ADVICE)
     if (outcome !== undefined && isPeerMissing) sentences.push(DEAD_ADVICE)
     throw new KeyringError(sentences.join('. '), result)
   }
