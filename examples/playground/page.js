@@ -186,6 +186,8 @@ document.onkeydown = (event) => {
   if (event.key === 'Enter' && event.repeat) event.preventDefault()
 }
 find('#share').onclick = share
+// A reload would replay the link in the address bar.
+find('#start-over').onclick = () => location.assign(location.pathname + location.search)
 // Unlike `hashchange`, this also fires for a link that's the same as the page's address.
 window.onpopstate = () => location.reload()
 
