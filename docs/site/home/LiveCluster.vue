@@ -2,7 +2,7 @@
 <script setup>
 // biome-ignore-all lint/correctness/noUnusedVariables: Biome doesn't see the template
 import { withBase } from 'vitepress'
-import { onMounted, onUnmounted, reactive, ref } from 'vue'
+import { computed, onMounted, onUnmounted, reactive, ref } from 'vue'
 
 /** Each member's position, as a percentage of the width and height. */
 const PLACES = { 'web-1': [50, 12], 'web-2': [80, 44], 'web-3': [73, 84], 'web-4': [27, 84], 'web-5': [20, 44] }
@@ -19,6 +19,11 @@ const packets = ref([])
 const isBrowserTooOld = ref(false)
 /** How each member that isn't running has crashed. */
 const faults = reactive({})
+/** With no peer left to respond, and some that are silent, detection can take far longer than the page's figure. */
+const isCutOff = computed(() => {
+  const peerFaults = NAMES.slice(1).map((name) => faults[name])
+  return peerFaults.every(Boolean) && peerFaults.includes('unplugged')
+})
 let worker
 let lastId = 0
 let lastClick = { name: '', at: 0 }
@@ -88,6 +93,9 @@ const flight = ({ from, to }) => ({ ...place(to), '--left': place(from).left, '-
             {{ faults[name] ? 'Restart' : label }}
           </button>
         </template>
+      </div>
+      <div class="hint" role="status">
+        <p v-if="isCutOff">If all peers go silent at once, web-1 suspects its own network and waits longer.</p>
       </div>
     </div>
     <div class="events">
@@ -161,6 +169,11 @@ button { border-radius: 6px; background: var(--vp-c-default-soft); font-weight: 
 button:hover { background: var(--vp-c-red-soft); color: var(--vp-c-red-1); }
 .down button { background: var(--vp-c-brand-soft); color: var(--vp-c-brand-1); }
 button:focus-visible { outline: 2px solid var(--vp-c-brand-1); outline-offset: 1px; }
+
+/* Floats between two rows of members, so that no button moves when it appears. */
+.hint { position: absolute; top: 64%; inset-inline: 4px; translate: 0 -50%; }
+.hint p { max-width: 300px; margin: auto; padding: 3px 6px; border-radius: 6px; background: var(--vp-c-bg); }
+.hint p { font-size: 12px; font-weight: 500; line-height: 16px; text-align: center; }
 
 .events { padding: 6px 16px 10px; border-block: 1px solid var(--vp-c-divider); background: var(--vp-c-bg); }
 [role="log"] { height: 110px; font: 13px / 22px var(--vp-font-family-mono); }
