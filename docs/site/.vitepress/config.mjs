@@ -60,7 +60,8 @@ function searchWords(search) {
     i my we you it a an the to of in on for with if and or`.split(/\s+/),
   )
   const contraction = /(?<=\p{L})['’]\p{L}+/gu // the "s" of "what's" would find every word that starts with it
-  const receiver = /\b(cluster|membership)[.#](?=\w)/gi // as in `cluster.join()`. Nearly every page has these words
+  // As in `cluster.join()`. The many sections about these words would outrank the method.
+  const receiver = /\b(cluster|membership|partitions)[.#](?=\w)/gi
   const text = search.replace(contraction, '').replace(receiver, '')
 
   const words = text.match(/[\p{L}\p{N}_-]+/gu) ?? []
@@ -70,11 +71,12 @@ function searchWords(search) {
 
 /**
  * How much a match of `word` counts in the section at the URL `id`. A method or property of `Membership` ranks high for
- * its own name. Otherwise the generated API ranks low, because it repeats event names in every signature. Like
- * `searchWords`, this function is sent to the browser as text.
+ * its own name, followed by that of `Partitions`. Otherwise the generated API ranks low, because it repeats event names
+ * in every signature. Like `searchWords`, this function is sent to the browser as text.
  */
 function searchWeight(id, word) {
   if (id.endsWith(`/Membership.html#${word}`)) return 3
+  if (id.endsWith(`/Partitions.html#${word}`)) return 1
   return id.includes('/api/') ? 0.3 : 1
 }
 
